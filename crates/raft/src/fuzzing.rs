@@ -114,36 +114,31 @@ fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
     use proptest::prelude::*;
 
     #[test]
     fn the_kept_fuzzing_inputs_still_pass() {
-        let dir = format!("{}/../fuzz/corpus/atomic_files", env!("CARGO_MANIFEST_DIR"));
-        #[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]
-        let kept: Vec<_> = std::fs::read_dir(&dir)
-            .unwrap_or_else(|error| panic!("{dir}: {error}"))
-            .map(|file| std::fs::read(file.unwrap().path()).unwrap())
-            .collect();
-        assert!(!kept.is_empty());
-        kept.iter().for_each(|bytes| atomic_files(bytes));
+        let corpus = include_str!("../../fuzz/corpus/atomic_files.base64");
+        assert!(!corpus.is_empty());
+        corpus.lines().for_each(|line| atomic_files(&BASE64_STANDARD.decode(line).unwrap()));
     }
 
     #[test]
-    #[ignore = "writes the corpus that fuzzing starts from, crates/fuzz/corpus"]
-    #[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]
-    fn write_the_samples() {
-        let dir = format!("{}/../fuzz/corpus/atomic_files", env!("CARGO_MANIFEST_DIR"));
+    fn the_samples_hold() {
         let (disk, root) = (SimDisk::new(1), Path::new("/data"));
         let owner = Identity { cluster_id: 3, node_id: 4 };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         DataDir::open(&shared, root, || owner).unwrap().note_log().unwrap();
         VoteFile::new(shared.clone(), root, owner).save(&Vote::new_committed(3, 4)).unwrap();
-        std::fs::create_dir_all(&dir).unwrap();
         for name in ["identity", "vote"] {
             let whole = disk.cached_bytes(&root.join(name)).unwrap();
-            std::fs::write(format!("{dir}/sample-{name}"), &whole).unwrap();
             // The body alone is a sample, too.
-            std::fs::write(format!("{dir}/sample-{name}-body"), &whole[16..]).unwrap();
+            for sample in [&whole[..], &whole[16..]] {
+                // ci/fuzz starts from these lines.
+                println!("sample atomic_files {}", BASE64_STANDARD.encode(sample));
+                atomic_files(sample);
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 use super::samples::samples;
 use super::{checkpoint, damage, format, payloads, store};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
 
 fn run(target: &str, bytes: &[u8]) {
@@ -16,43 +17,24 @@ fn run(target: &str, bytes: &[u8]) {
 #[test]
 fn the_samples_hold_and_their_logs_open() {
     for (target, bytes) in samples() {
+        // ci/fuzz starts from these lines.
+        println!("sample {target} {}", BASE64_STANDARD.encode(&bytes));
         run(target, &bytes);
         assert!(target != "store" || store(&bytes));
     }
     assert!(damage(&[0]) && damage(&[1]) && damage(&[2]) && damage(&[9]));
 }
 
-#[test]
-fn the_kept_inputs_still_pass() {
-    for (target, bytes) in corpus() {
-        run(target, &bytes);
-    }
-}
-
 const TARGETS: [&str; 5] = ["format", "payloads", "checkpoint", "store", "damage"];
 
-#[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]
-fn corpus() -> Vec<(&'static str, Vec<u8>)> {
-    let mut found = Vec::new();
-    for target in TARGETS {
-        let dir = format!("{}/../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"));
-        let before = found.len();
-        for file in std::fs::read_dir(&dir).unwrap_or_else(|error| panic!("{dir}: {error}")) {
-            found.push((target, std::fs::read(file.unwrap().path()).unwrap()));
-        }
-        assert!(found.len() > before, "{dir} is empty");
-    }
-    found
-}
-
 #[test]
-#[ignore = "writes the corpus that fuzzing starts from, crates/fuzz/corpus"]
 #[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]
-fn write_the_samples() {
-    for (number, (target, bytes)) in samples().iter().enumerate() {
-        let dir = format!("{}/../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"));
-        std::fs::create_dir_all(&dir).unwrap();
-        std::fs::write(format!("{dir}/sample-{number}"), bytes).unwrap();
+fn the_kept_inputs_still_pass() {
+    for target in TARGETS {
+        let file = format!("{}/../fuzz/corpus/{target}.base64", env!("CARGO_MANIFEST_DIR"));
+        let corpus = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
+        assert!(!corpus.is_empty(), "{file} is empty");
+        corpus.lines().for_each(|line| run(target, &BASE64_STANDARD.decode(line).unwrap()));
     }
 }
 

@@ -107,13 +107,12 @@ fn refused(failure: Failure, body: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
     use proptest::prelude::*;
 
-    #[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]
     fn kept() -> Vec<Vec<u8>> {
-        let dir = format!("{}/../fuzz/corpus/http", env!("CARGO_MANIFEST_DIR"));
-        let files = std::fs::read_dir(&dir).unwrap_or_else(|error| panic!("{dir}: {error}"));
-        let kept: Vec<_> = files.map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
+        let corpus = include_str!("../../../fuzz/corpus/http.base64");
+        let kept: Vec<_> = corpus.lines().map(|line| BASE64_STANDARD.decode(line).unwrap()).collect();
         assert!(!kept.is_empty());
         kept
     }
