@@ -268,7 +268,7 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
 
 /// The variables AWS_.. name a server with the empty bucket `backups`.
 #[test]
-#[ignore = "needs a server for buckets: ci/bucket runs it"]
+#[ignore = "needs a server for buckets: ci/steps/bucket runs it"]
 fn a_bucket_is_a_target_as_a_directory_is() {
     let (node, other, scratch) = (Node::start_with(&[]), Node::start_with(&[]), Scratch::new());
     let target = "s3://backups/a/folder";

@@ -1,8 +1,8 @@
 //! `seedlog dev --nodes 3`: a cluster of processes. The tests kill its leader.
 
 use crate::node::{Answer, Node, SOON, members, must, run, seedlog, text};
+use crate::process::LogFile;
 use serde_json::{Value, json};
-use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -30,33 +30,31 @@ pub fn free_ports() -> (u16, u16) {
 pub struct Cluster {
     child: Child,
     pub ready: Value,
-    stderr: PathBuf,
-    _scratch: tempfile::TempDir,
+    log: LogFile,
 }
 
 impl Cluster {
     pub fn start(more: &[&str]) -> Cluster {
         let (rpc_port, http_port) = free_ports();
-        let scratch = tempfile::tempdir().unwrap();
-        let stderr = scratch.path().join("stderr");
+        let log = LogFile::new("cluster");
         let mut child = seedlog(&["dev", "--nodes", "3", "--output", "json", "--rpc-port", &rpc_port.to_string()])
             .args(["--http-addr", &format!("127.0.0.1:{http_port}")])
             .env("SEEDLOG_LOG", "info")
             .args(more)
             .stdout(Stdio::piped())
-            .stderr(File::create(&stderr).unwrap())
+            .stderr(log.writer())
             .spawn()
             .unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let ready = serde_json::from_str(&line).unwrap_or(Value::Null);
-        let cluster = Cluster { child, ready, stderr, _scratch: scratch };
+        let cluster = Cluster { child, ready, log };
         assert!(!cluster.ready.is_null(), "no ready line but {line:?}");
         cluster
     }
 
     pub fn stderr(&self) -> String {
-        std::fs::read_to_string(&self.stderr).unwrap()
+        self.log.read()
     }
 
     fn node(&self, number: usize) -> &Value {
@@ -132,9 +130,6 @@ impl Drop for Cluster {
             // The nodes end with this process.
             let _ = self.child.kill();
             let _ = self.child.wait();
-        }
-        if std::thread::panicking() {
-            eprintln!("--- the cluster's stderr:\n{}", self.stderr());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Requests that never end. The tests take as long as the deadline, so `ci/e2e` runs them.
+//! Requests that never end. The tests take as long as the deadline, so `ci/nightly` runs them.
 
 use crate::node::{Node, SOON, text};
 use std::io::{Read, Write};
@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 #[test]
-#[ignore = "takes half a minute: ci/e2e runs it"]
+#[ignore = "takes half a minute: ci/nightly runs it"]
 fn a_connection_with_an_unfinished_request_is_closed_after_30_s() {
     let node = Node::start_with(&[]);
     let cases: [(&[u8], &str); 5] = [

@@ -1,4 +1,4 @@
-//! A full disk: a small file system that is really full. Mounting needs root, so `ci/e2e` runs these tests.
+//! A full disk: a small file system that is really full. Mounting needs root, so `ci/nightly` runs these tests.
 
 use crate::node::{Node, must, run, text};
 use serde_json::{Value, json};
@@ -102,7 +102,7 @@ fn refuses(node: &Node) {
 }
 
 #[test]
-#[ignore = "mounts a small file system: ci/e2e runs it, as root"]
+#[ignore = "mounts a small file system: ci/nightly runs it, as root"]
 fn a_full_disk_takes_no_records_and_loses_none_until_there_is_room_again() {
     let mount = Mount::new();
     let data = mount.dir.join("data");

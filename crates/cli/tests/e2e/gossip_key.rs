@@ -2,18 +2,8 @@
 
 use crate::cluster::{free_ports, within};
 use crate::node::{Node, SOON, must, run, seedlog, text};
+use crate::process::Process;
 use std::path::Path;
-use std::process::{Child, Stdio};
-
-/// A process that is killed at the end.
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn key(number: u8) -> String {
     use base64::Engine as _;
@@ -36,12 +26,12 @@ fn the_key_is_replaced_under_load_and_a_node_with_another_key_stays_outside() {
     let gossip = format!("127.0.0.1:{}", free_ports().0 + 1);
     let one = agent(dir.path(), "node-1", &files[0], &["--bootstrap", "--bind-addr", &gossip]);
     let two = agent(dir.path(), "node-2", &files[1], &["--start-join-addrs", &gossip]);
-    let outside = seedlog(&["agent", "--start-join-addrs", &gossip, "--bind-addr", "127.0.0.1:0", "--rpc-port", "0"])
+    let mut outside =
+        seedlog(&["agent", "--start-join-addrs", &gossip, "--bind-addr", "127.0.0.1:0", "--rpc-port", "0"]);
+    outside
         .args(["--http-addr", "none", "--data-dir", dir.path().join("node-3").to_str().unwrap()])
-        .args(["--gossip-key-file", files[2].to_str().unwrap()])
-        .stderr(Stdio::null())
-        .spawn();
-    let _outside = Killed(outside.unwrap());
+        .args(["--gossip-key-file", files[2].to_str().unwrap()]);
+    let _outside = Process::start("node-3", &mut outside);
     within(SOON, || one.stderr().contains("gossip drops datagrams of a node").then_some(()));
 
     for (step, keys) in [key(1) + &key(2), key(2) + &key(1), key(2)].into_iter().enumerate() {

@@ -2,18 +2,9 @@
 
 use crate::cluster::{Cluster, signal, within};
 use crate::node::{SOON, seedlog};
+use crate::process::Process;
 use serde_json::{Value, json};
-use std::process::{Child, Command, Stdio};
-
-/// Ends a node that the cluster did not start.
-struct Started(Child);
-
-impl Drop for Started {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use std::process::Command;
 
 /// Appends a batch of `records` records of `kib` KiB each, and returns its first offset.
 fn append(cluster: &Cluster, number: usize, records: usize, kib: usize) -> Option<u64> {
@@ -42,8 +33,7 @@ fn a_follower_that_was_down_catches_up_with_batches_of_one_and_a_half_and_three_
     assert_eq!((small, last), (0, 18));
 
     let binary = seedlog(&[]).get_program().to_owned();
-    let node = Command::new("sh").arg("-c").arg(again).arg(binary).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let _node = Started(node.unwrap());
+    let _node = Process::start("follower", Command::new("sh").arg("-c").arg(again).arg(binary));
     let path = format!("/v1/records?offset={last}&max_records=1");
     within(SOON, || {
         let there = std::net::TcpStream::connect(cluster.ready["nodes"][follower]["http_addr"].as_str().unwrap());

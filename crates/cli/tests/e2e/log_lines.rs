@@ -2,19 +2,9 @@
 
 use crate::cluster::{Cluster, signal, within};
 use crate::node::{SOON, must, seedlog};
+use crate::process::Process;
 use serde_json::Value;
-use std::process::{Child, Stdio};
 use std::time::Duration;
-
-/// A process that is killed at the end.
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// The log lines of a node, without their time. Leaves out what is true on a machine that is slow at the moment.
 fn logged(cluster: &Cluster, name: &str) -> Vec<String> {
@@ -60,8 +50,7 @@ fn each_change_of_a_cluster_is_one_line() {
 
     let said = cluster.stderr();
     let again = said.lines().find_map(|line| line.strip_prefix("  seedlog agent ")).unwrap();
-    let again = seedlog(&["agent"]).args(again.split(' ')).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let _again = Killed(again.unwrap());
+    let _again = Process::start("follower", seedlog(&["agent"]).args(again.split(' ')));
     let reachable = format!("{} is reachable again", shown(dead));
     [&*leader, other].iter().for_each(|name| within(SOON, || saw(name, &reachable)));
 

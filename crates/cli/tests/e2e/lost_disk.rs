@@ -3,25 +3,24 @@
 
 use crate::cluster::{Cluster, free_ports, signal, within};
 use crate::node::{Node, SOON, must, run, seedlog, text};
-use std::process::{Child, Stdio};
+use crate::process::Process;
 
 /// A `seedlog agent` that is killed at the end.
 pub struct Agent {
     args: Vec<String>,
-    child: Child,
+    process: Process,
 }
 
 impl Agent {
     pub fn start(args: Vec<String>) -> Agent {
         let given: Vec<&str> = args.iter().map(String::as_str).collect();
-        let child = seedlog(&given).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Agent { args, child }
+        let process = Process::start("agent", &mut seedlog(&given));
+        Agent { args, process }
     }
 
     /// Kills the node, and does not start it again.
     pub fn lose(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.process.kill();
     }
 
     fn value(&mut self, flag: &str) -> &mut String {
@@ -30,18 +29,10 @@ impl Agent {
 
     /// Kills the node, removes its directory, and starts it with the same command.
     fn lose_disk(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.process.kill();
         std::fs::remove_dir_all(&*self.value("--data-dir")).unwrap();
         let args = self.args.clone();
         *self = Agent::start(args);
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

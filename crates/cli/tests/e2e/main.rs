@@ -43,6 +43,7 @@ mod metrics;
 mod mirror;
 mod node;
 mod preloaded;
+mod process;
 mod read_only;
 mod recover;
 mod servers;

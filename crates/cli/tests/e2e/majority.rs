@@ -2,11 +2,11 @@
 
 use crate::cluster::{Cluster, signal, within};
 use crate::node::{Answer, SOON, members, must, run, seedlog, text};
+use crate::process::Process;
 use seedlog_runtime::rpc::channel;
 use serde_json::Value;
 use std::io::Write as _;
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -134,9 +134,8 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
             let command = said.split_once(&format!("{name} has ended "))?.1.split_once("\n  seedlog ")?.1;
             Some(command.split_once('\n')?.0.to_owned())
         });
-        let log = tempfile::tempfile().unwrap();
         let args: Vec<&str> = again.split(' ').collect();
-        processes.push(Process(seedlog(&args).stdout(Stdio::null()).stderr(log).spawn().unwrap()));
+        processes.push(Process::start(name, &mut seedlog(&args)));
         within(SOON, || get(http, "/readyz").filter(|answer| answer.body.contains("REMOVED")));
 
         must(&[&["replace", cluster.text(replaced, "name"), name], &addr[..]].concat(), b"");
@@ -160,14 +159,4 @@ fn a_removed_leader_makes_no_further_change() {
     must(&["produce", "-m", "a", "--addr", cluster.text(next, "rpc_addr")], b"");
     readyz(cluster.text(next, "http_addr"), 200);
     assert!(!cluster.stderr().contains("panicked"), "{}", cluster.stderr());
-}
-
-/// Ends with the test.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

@@ -1,6 +1,6 @@
 //! Runs nodes and commands as processes. A node is killed at the end of its test.
 
-use std::fs::File;
+use crate::process::LogFile;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt as _;
@@ -77,8 +77,7 @@ pub struct Node {
     pub data_dir: PathBuf,
     /// The JSON object that the node prints when it is ready.
     pub ready: serde_json::Value,
-    stderr: PathBuf,
-    _scratch: tempfile::TempDir,
+    log: LogFile,
 }
 
 impl Node {
@@ -110,8 +109,7 @@ impl Node {
     }
 
     fn spawn(mut command: Command, subcommand: &str, args: &[&str]) -> Node {
-        let scratch = tempfile::tempdir().unwrap();
-        let stderr = scratch.path().join("stderr");
+        let log = LogFile::new(subcommand);
         let has_port = args.contains(&"--config-file") || args.contains(&"--rpc-port");
         let mut child = command
             .args([subcommand, "--output", "json"])
@@ -119,29 +117,21 @@ impl Node {
             .args(if args.contains(&"--http-addr") { &[][..] } else { &["--http-addr", "127.0.0.1:0"] })
             .args(args)
             .stdout(Stdio::piped())
-            .stderr(File::create(&stderr).unwrap())
+            .stderr(log.writer())
             .spawn()
             .unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let ready: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|_| {
             let _ = child.kill();
-            panic!("no ready line but {line:?}: {}", std::fs::read_to_string(&stderr).unwrap())
+            panic!("no ready line but {line:?}")
         });
         let field = |name: &str| ready[name].as_str().unwrap_or_default().to_owned();
-        Node {
-            rpc: field("rpc_addr"),
-            http: field("http_addr"),
-            data_dir: field("data_dir").into(),
-            ready,
-            child,
-            stderr,
-            _scratch: scratch,
-        }
+        Node { rpc: field("rpc_addr"), http: field("http_addr"), data_dir: field("data_dir").into(), ready, child, log }
     }
 
     pub fn stderr(&self) -> String {
-        std::fs::read_to_string(&self.stderr).unwrap()
+        self.log.read()
     }
 
     pub fn pid(&self) -> u32 {
@@ -167,7 +157,7 @@ impl Node {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status.code();
             }
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(5));
         }
         panic!("still running after {SOON:?}: {}", self.stderr())
     }
@@ -199,9 +189,6 @@ impl Drop for Node {
         // In most tests the process has already ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("--- the node's stderr:\n{}", std::fs::read_to_string(&self.stderr).unwrap_or_default());
-        }
     }
 }
 

@@ -1,11 +1,11 @@
-//! A data directory on a read-only file system. Mounting needs root, so `ci/e2e` runs this test.
+//! A data directory on a read-only file system. Mounting needs root, so `ci/nightly` runs this test.
 
 use crate::full_disk::Mount;
 use crate::node::{Node, must, run, text};
 use std::process::Command;
 
 #[test]
-#[ignore = "mounts a small file system: ci/e2e runs it, as root"]
+#[ignore = "mounts a small file system: ci/nightly runs it, as root"]
 fn a_read_only_directory_is_refused_by_a_node_and_checked_by_verify() {
     let mount = Mount::new();
     let data = mount.dir.join("data");

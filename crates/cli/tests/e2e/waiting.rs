@@ -2,10 +2,10 @@
 
 use crate::metrics::Metrics;
 use crate::node::{Answer, SOON, run, seedlog, text};
+use crate::process::Process;
 use seedlog_runtime::rpc::channel;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
-use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 use tokio_stream::StreamExt as _;
 use tonic_health::pb::HealthCheckRequest;
@@ -13,7 +13,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 struct Waiting {
-    child: Child,
+    process: Process,
     rpc: SocketAddr,
     http: SocketAddr,
     /// The address in --start-join-addrs, at which nothing answers.
@@ -27,14 +27,12 @@ impl Waiting {
         let (rpc, http) = (tcp(), tcp());
         let silent_addr = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let data_dir = tempfile::tempdir().unwrap();
-        let child = seedlog(&["agent", "--bind-addr", "127.0.0.1:0", "--start-join-addrs", &silent_addr.to_string()])
+        let mut agent =
+            seedlog(&["agent", "--bind-addr", "127.0.0.1:0", "--start-join-addrs", &silent_addr.to_string()]);
+        agent
             .args(["--data-dir", data_dir.path().to_str().unwrap(), "--http-addr", &http.to_string()])
-            .args(["--rpc-port", &rpc.port().to_string()])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Waiting { child, rpc, http, silent_addr, _data_dir: data_dir }
+            .args(["--rpc-port", &rpc.port().to_string()]);
+        Waiting { process: Process::start("agent", &mut agent), rpc, http, silent_addr, _data_dir: data_dir }
     }
 
     fn get(&self, path: &str) -> Answer {
@@ -52,24 +50,16 @@ impl Waiting {
     }
 
     fn terminate(&mut self) -> Option<i32> {
-        let pid = self.child.id().to_string();
+        let pid = self.process.child.id().to_string();
         assert!(std::process::Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
         let asked = Instant::now();
         while asked.elapsed() < Duration::from_secs(5) {
-            if let Some(status) = self.child.try_wait().unwrap() {
+            if let Some(status) = self.process.child.try_wait().unwrap() {
                 return status.code();
             }
             std::thread::sleep(Duration::from_millis(10));
         }
         panic!("it does not stop");
-    }
-}
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        // The process has already ended if the test succeeded.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

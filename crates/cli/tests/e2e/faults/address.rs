@@ -4,7 +4,7 @@ use super::trial::trial;
 use std::time::Instant;
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn a_node_that_comes_back_at_another_address_keeps_its_place() {
     trial(|trial| {
         let leader = trial.cluster.leader();

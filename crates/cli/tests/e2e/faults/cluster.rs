@@ -3,8 +3,8 @@
 use super::network::{Cut, Host, SWITCH};
 use crate::metrics::Metrics;
 use crate::node::{must, seedlog_of, text};
+use crate::process::LogFile;
 use seedlog_client::{Client, Options, Role, Server, Start};
-use std::fs::File;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -31,13 +31,14 @@ pub struct Cluster {
     segment_bytes_max: &'static str,
     /// What the next nodes to start run, instead of this version of seedlog.
     pub program: Option<&'static Path>,
-    scratch: tempfile::TempDir,
+    _scratch: tempfile::TempDir,
 }
 
 struct Node {
     host: Host,
     data_dir: PathBuf,
     process: Option<Child>,
+    log: LogFile,
 }
 
 impl Cluster {
@@ -53,12 +54,13 @@ impl Cluster {
             host: Host::new(number, Ipv4Addr::new(10, 9, 0, number as u8 + 1)),
             data_dir: scratch.path().join(NAMES[number]),
             process: None,
+            log: LogFile::new(NAMES[number]),
         };
         let nodes: Vec<Node> = (0..NODES).map(node).collect();
         let addresses = nodes.iter().map(|node| rpc_addr(node.host.ip)).collect();
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let addresses = Arc::new(Mutex::new(addresses));
-        let mut cluster = Cluster { nodes, addresses, runtime, segment_bytes_max, program, scratch };
+        let mut cluster = Cluster { nodes, addresses, runtime, segment_bytes_max, program, _scratch: scratch };
         (0..NODES).for_each(|number| cluster.start(number));
         cluster.all_vote();
         cluster
@@ -75,10 +77,6 @@ impl Cluster {
     pub fn start(&mut self, number: usize) {
         let joined: Vec<String> =
             self.others(number).iter().map(|other| format!("{}:8401", self.nodes[*other].host.ip)).collect();
-        let out = |what: &str| {
-            let path = self.scratch.path().join(format!("{}.{what}", NAMES[number]));
-            File::options().create(true).append(true).open(path).unwrap()
-        };
         let node = &self.nodes[number];
         let mut command = seedlog_of(self.program, &["agent", "--insecure", "--node-name", NAMES[number]]);
         command
@@ -88,7 +86,7 @@ impl Cluster {
             .args(["--http-addr", &http_addr(node.host.ip)])
             .args(["--bootstrap-expect", &NAMES.join(","), "--segment-bytes-max", self.segment_bytes_max])
             .stdout(Stdio::null())
-            .stderr(out("stderr"));
+            .stderr(node.log.writer());
         node.host.place(&mut command);
         assert!(self.nodes[number].process.is_none(), "it runs already");
         self.nodes[number].process = Some(command.spawn().unwrap());
@@ -248,7 +246,7 @@ impl Cluster {
     }
 
     fn stderr(&self, number: usize) -> String {
-        std::fs::read_to_string(self.scratch.path().join(format!("{}.stderr", NAMES[number]))).unwrap_or_default()
+        self.nodes[number].log.read()
     }
 }
 
@@ -257,9 +255,6 @@ impl Drop for Cluster {
         for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
             let _ = process.kill();
             let _ = process.wait();
-        }
-        if std::thread::panicking() {
-            (0..NODES).for_each(|number| eprintln!("--- stderr of {}:\n{}", NAMES[number], self.stderr(number)));
         }
     }
 }

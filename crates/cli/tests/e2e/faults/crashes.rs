@@ -5,7 +5,7 @@ use super::trial::trial;
 use std::time::Instant;
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_when_the_leader_is_killed_and_it_comes_back_as_a_follower() {
     trial(|trial| {
         let leader = trial.cluster.leader();
@@ -19,7 +19,7 @@ fn writes_go_on_when_the_leader_is_killed_and_it_comes_back_as_a_follower() {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_when_a_follower_is_killed_and_it_catches_up() {
     trial(|trial| {
         let [follower, _] = trial.cluster.others(trial.cluster.leader());
@@ -33,7 +33,7 @@ fn writes_go_on_when_a_follower_is_killed_and_it_catches_up() {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn when_all_are_killed_at_once_two_are_enough_to_go_on() {
     trial(|trial| {
         (0..NODES).for_each(|number| trial.cluster.kill(number));

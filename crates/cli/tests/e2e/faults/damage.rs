@@ -192,7 +192,7 @@ fn waits_to_repair_while_running(trial: &mut Trial, number: usize, what: &str) {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn damage_on_one_node_of_three_is_repaired_under_load() {
     trial_of(&SMALL_SEGMENTS, |trial| {
         let leader = trial.cluster.leader();

@@ -85,7 +85,7 @@ async fn follow(client: seedlog_client::Cluster) -> Result<Vec<Vec<u8>>, Error> 
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn records_are_read_unchanged_while_one_leader_after_the_other_is_killed() {
     in_a_network(|| {
         let mut cluster = Cluster::form();

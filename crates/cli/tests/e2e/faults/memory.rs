@@ -1,4 +1,4 @@
-//! A leader's memory must not grow while a follower does not answer. `ci/bench-memory` runs this test.
+//! A leader's memory must not grow while a follower does not answer. `ci/bench memory` runs this test.
 
 use super::network::Cut;
 use super::trial::{STEADY, Shape, trial_of};
@@ -36,7 +36,7 @@ pub fn sample(pid: u32) -> Sample {
 }
 
 #[test]
-#[ignore = "takes ten minutes: ci/bench-memory runs it, as root"]
+#[ignore = "takes ten minutes: ci/bench memory runs it, as root"]
 fn a_leaders_memory_stays_flat_while_a_follower_is_cut_off_under_load() {
     trial_of(&LOAD, |trial| {
         let leader = trial.cluster.leader();

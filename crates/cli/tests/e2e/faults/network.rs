@@ -23,7 +23,10 @@ pub fn in_a_network<T: Send>(test: impl FnOnce() -> T + Send) -> T {
         test()
     };
     // A thread has its own namespace. This new thread changes it, so that the thread of the test stays in the old one.
-    std::thread::scope(|scope| scope.spawn(inside).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    let thread = std::thread::Builder::new().name(std::thread::current().name().unwrap_or_default().to_owned());
+    std::thread::scope(|scope| {
+        thread.spawn_scoped(scope, inside).unwrap().join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }
 
 /// The direction in which packets are dropped, as seen from the host.

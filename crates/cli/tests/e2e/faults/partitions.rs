@@ -21,13 +21,13 @@ fn the_leader_is_cut_off(cut: impl FnOnce(&Cluster, usize) + Send, how: &str) {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_without_a_leader_that_is_cut_off_both_ways() {
     the_leader_is_cut_off(|cluster, leader| cluster.cut_off(leader, Cut::Both), "neither hears its peers nor is heard");
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_without_a_leader_that_is_heard_and_does_not_hear() {
     the_leader_is_cut_off(
         |cluster, leader| cluster.cut_off(leader, Cut::In),
@@ -36,13 +36,13 @@ fn writes_go_on_without_a_leader_that_is_heard_and_does_not_hear() {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_without_a_leader_that_hears_and_is_not_heard() {
     the_leader_is_cut_off(|cluster, leader| cluster.cut_off(leader, Cut::Out), "hears its peers and is not heard");
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_continue_when_the_leader_is_unplugged() {
     the_leader_is_cut_off(Cluster::unplug, "is unplugged");
 }

@@ -4,7 +4,7 @@ use super::trial::trial;
 use std::time::Instant;
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_while_the_leader_stands_still_and_when_it_wakes_up_and_thinks_that_it_leads() {
     trial(|trial| {
         let leader = trial.cluster.leader();

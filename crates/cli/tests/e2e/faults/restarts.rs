@@ -20,7 +20,7 @@ pub fn restart_all(trial: &mut Trial, then: impl Fn(&Trial, usize)) {
 }
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_go_on_while_one_node_after_the_other_is_stopped_and_started_again() {
     trial(|trial| {
         let before = trial.cluster.ids();

@@ -1,5 +1,5 @@
-//! An upgrade from the previous release, and the way back. `ci/upgrade` runs this test with two programs: the previous
-//! release, and this version with a new feature level.
+//! An upgrade from the previous release, and the way back. `ci/steps/upgrade` runs this test with two programs: the
+//! previous release, and this version with a new feature level.
 
 use super::cluster::{NODES, eventually};
 use super::restarts::restart_all;
@@ -27,9 +27,10 @@ fn level_stays(trial: &Trial) {
 }
 
 #[test]
-#[ignore = "needs the program of the previous release, and makes network namespaces: ci/upgrade runs it, as root"]
+#[ignore = "needs the program of the previous release, and makes network namespaces: ci/steps/upgrade runs it, as root"]
 fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
-    let previous = std::env::var("SEEDLOG_PREVIOUS").expect("the program of the previous release: see ci/upgrade");
+    let previous =
+        std::env::var("SEEDLOG_PREVIOUS").expect("the program of the previous release: see ci/steps/upgrade");
     let previous = Some(Path::new(previous.leak()));
     trial_of(&Shape { program: previous, ..STEADY }, |trial| {
         let before = levels(trial);

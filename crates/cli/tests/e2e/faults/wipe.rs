@@ -4,7 +4,7 @@ use super::trial::trial;
 use std::time::Instant;
 
 #[test]
-#[ignore = "makes network namespaces: ci/e2e runs it, as root"]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn a_wiped_follower_is_another_node_that_takes_the_place_of_the_dead_one_of_its_name() {
     trial(|trial| {
         let leader = trial.cluster.leader();

@@ -1,11 +1,10 @@
 //! Kills the mirror and nodes on both sides. In the end both logs have the same records.
 
 use super::side::{Side, as_mirrored, within, without_place};
+use crate::cluster::signal;
 use crate::node::{SOON, must, seedlog, text};
+use crate::process::Process;
 use seedlog_client::{Delivery, Header, ProducerOptions, Record};
-use std::fs::File;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,47 +14,22 @@ use tokio::task::JoinHandle;
 const ROUNDS: usize = 2;
 
 /// A running `seedlog mirror`.
-struct Mirror {
-    child: Child,
-    stderr: PathBuf,
-}
+struct Mirror(Process);
 
 impl Mirror {
-    fn start(from: &Side, to: &Side, stderr: PathBuf) -> Mirror {
-        let file = File::options().create(true).append(true).open(&stderr).unwrap();
-        let child = seedlog(&["mirror", "--from", &from.addr(), "--addr", &to.addr()])
-            .stdout(Stdio::null())
-            .stderr(file)
-            .spawn()
-            .unwrap();
-        Mirror { child, stderr }
+    fn start(from: &Side, to: &Side) -> Mirror {
+        Mirror(Process::start("mirror", &mut seedlog(&["mirror", "--from", &from.addr(), "--addr", &to.addr()])))
     }
 
     /// Sends SIGKILL.
     fn kill(&mut self) {
-        assert!(self.child.try_wait().unwrap().is_none(), "it has ended by itself: {}", self.said());
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        assert!(self.0.child.try_wait().unwrap().is_none(), "the mirror has ended by itself");
+        self.0.kill();
     }
 
     fn terminate(&mut self) -> Option<i32> {
-        assert!(Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status().unwrap().success());
-        self.child.wait().unwrap().code()
-    }
-
-    fn said(&self) -> String {
-        std::fs::read_to_string(&self.stderr).unwrap_or_default()
-    }
-}
-
-impl Drop for Mirror {
-    fn drop(&mut self) {
-        // The process has already ended if the test succeeded.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("--- the mirror:\n{}", self.said());
-        }
+        signal("-TERM", &self.0.child.id().to_string());
+        self.0.child.wait().unwrap().code()
     }
 }
 
@@ -96,8 +70,6 @@ fn load(runtime: &Runtime, source: &Side, stop: Arc<AtomicBool>) -> JoinHandle<u
 #[test]
 fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     let (mut source, mut destination) = (Side::start("source"), Side::start("destination"));
-    let scratch = tempfile::tempdir().unwrap();
-    let stderr = scratch.path().join("mirror");
     let runtime = Runtime::new().unwrap();
     let stop = Arc::new(AtomicBool::new(false));
     let loading = load(&runtime, &source, stop.clone());
@@ -113,7 +85,7 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
         });
     };
 
-    let mut mirror = Mirror::start(&source, &destination, stderr.clone());
+    let mut mirror = Mirror::start(&source, &destination);
     caught_up();
     for _ in 0..ROUNDS {
         let killed = source.kill_leader();
@@ -125,7 +97,7 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
         destination.restart(killed);
 
         mirror.kill();
-        mirror = Mirror::start(&source, &destination, stderr.clone());
+        mirror = Mirror::start(&source, &destination);
         caught_up();
     }
     // Kill all three at the same time, with many records in flight.
@@ -133,12 +105,12 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     mirror.kill();
     source.restart(killed.0);
     destination.restart(killed.1);
-    mirror = Mirror::start(&source, &destination, stderr);
+    mirror = Mirror::start(&source, &destination);
     caught_up();
 
     stop.store(true, Ordering::Relaxed);
     let count = runtime.block_on(loading).unwrap();
-    assert_eq!(mirror.terminate(), Some(0), "{}", mirror.said());
+    assert_eq!(mirror.terminate(), Some(0), "{}", mirror.0.log.read());
     let summary =
         must(&["mirror", "--from", &source.addr(), "--addr", &destination.addr(), "--once", "--output", "json"], b"");
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();

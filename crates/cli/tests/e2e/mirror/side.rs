@@ -1,10 +1,9 @@
 //! A cluster of three `seedlog agent` processes that keep their addresses: one side of a mirror.
 
 use crate::node::{SOON, must, seedlog};
+use crate::process::LogFile;
 use seedlog_client::{Cluster, Fetch, Record, Start};
-use std::fs::File;
 use std::net::{TcpListener, UdpSocket};
-use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ pub const NODES: usize = 3;
 pub struct Side {
     name: &'static str,
     nodes: Vec<Option<Child>>,
+    logs: Vec<LogFile>,
     rpc: Vec<u16>,
     gossip: Vec<u16>,
     scratch: tempfile::TempDir,
@@ -27,7 +27,8 @@ impl Side {
         let gossip = udp.iter().map(|socket| socket.local_addr().unwrap().port()).collect();
         drop((tcp, udp));
         let nodes = (0..NODES).map(|_| None).collect();
-        let mut side = Side { name, nodes, rpc, gossip, scratch: tempfile::tempdir().unwrap() };
+        let logs = (0..NODES).map(|node| LogFile::new(&format!("{name}-{node}"))).collect();
+        let mut side = Side { name, nodes, logs, rpc, gossip, scratch: tempfile::tempdir().unwrap() };
         side.spawn(0, &["--bootstrap"]);
         let first = format!("127.0.0.1:{}", side.gossip[0]);
         (1..NODES).for_each(|node| side.spawn(node, &["--start-join-addrs", &first]));
@@ -36,7 +37,6 @@ impl Side {
     }
 
     fn spawn(&mut self, node: usize, more: &[&str]) {
-        let stderr = File::options().create(true).append(true).open(self.stderr(node)).unwrap();
         let child = seedlog(&["agent", "--http-addr", "none", "--output", "json"])
             .args(["--data-dir", self.scratch.path().join(format!("node-{node}")).to_str().unwrap()])
             .args(["--node-name", &format!("{}-{node}", self.name)])
@@ -44,14 +44,10 @@ impl Side {
             .args(["--bind-addr", &format!("127.0.0.1:{}", self.gossip[node])])
             .args(more)
             .stdout(Stdio::null())
-            .stderr(stderr)
+            .stderr(self.logs[node].writer())
             .spawn()
             .unwrap();
         self.nodes[node] = Some(child);
-    }
-
-    fn stderr(&self, node: usize) -> PathBuf {
-        self.scratch.path().join(format!("stderr-{node}"))
     }
 
     pub fn addresses(&self) -> Vec<String> {
@@ -130,12 +126,6 @@ impl Drop for Side {
             // The process may have ended because it failed.
             let _ = child.kill();
             let _ = child.wait();
-        }
-        if std::thread::panicking() {
-            for node in 0..NODES {
-                let said = std::fs::read_to_string(self.stderr(node)).unwrap_or_default();
-                eprintln!("--- {}-{node}:\n{said}", self.name);
-            }
         }
     }
 }

@@ -3,8 +3,8 @@
 use super::Certs;
 use crate::cluster::{free_ports, within};
 use crate::node::{Node, SOON, must, seedlog, text};
+use crate::process::Process;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 /// The flags of a node called `name`, which shows the certificate `CERT.pem`.
 fn flags(certs: &Certs, dir: &Path, name: &str, cert: &str) -> Vec<String> {
@@ -32,14 +32,13 @@ fn a_node_without_the_permission_to_be_one_is_not_added() {
     let mine: Vec<&str> = mine.iter().map(String::as_str).collect();
     let node = Node::agent(&[&mine[..], &["--bootstrap", "--bind-addr", &gossip]].concat(), &[]);
 
-    let mut intruder: Command = seedlog(&["agent", "--rpc-port", "0", "--bind-addr", "127.0.0.1:0"]);
+    let mut intruder = seedlog(&["agent", "--rpc-port", "0", "--bind-addr", "127.0.0.1:0"]);
     intruder.args(flags(&certs, dir.path(), "node-2", "intruder"));
-    let intruder = intruder.args(["--http-addr", "none", "--start-join-addrs", &gossip]).stderr(Stdio::null()).spawn();
-    let mut intruder = intruder.unwrap();
+    let mut intruder =
+        Process::start("intruder", intruder.args(["--http-addr", "none", "--start-join-addrs", &gossip]));
     let refused = "does not allow \"intruder\" the action peer";
     within(SOON, || node.stderr().contains(refused).then_some(()));
-    let _ = intruder.kill();
-    let _ = intruder.wait();
+    intruder.kill();
     assert_eq!(node.stderr().matches(refused).count(), 1, "{}", node.stderr());
     let client = [certs.trust(), certs.show("root-client")].concat();
     let client: Vec<&str> = client.iter().map(String::as_str).collect();
