@@ -1,5 +1,5 @@
-# The rules for `buf lint` and `buf breaking`, which ci/proto runs: the standard rules of buf. The only exceptions are
-# comments in log.proto, which give the reason.
+# The rules for `buf lint` and `buf breaking`, which ci/steps/proto runs: the standard rules of buf. The only exceptions
+# are comments in log.proto, which give the reason.
 version: v2
 modules:
   - path: proto
@@ -12,6 +12,6 @@ breaking:
   # Programs that use code generated from the last release's files compile with code generated from the current files.
   use:
     - FILE
-  # Peers only exchange messages, so ci/proto checks only the wire format of raft.v1.
+  # Peers only exchange messages, so ci/steps/proto checks only the wire format of raft.v1.
   ignore:
     - proto/raft

@@ -1,15 +1,15 @@
 # The image contains one static binary and nothing else: no shell, no libc, no user database. `ci/image` builds the
 # binary with cargo, without network access, and then this image. The build context holds:
 #
-#   root/seedlog       the statically linked binary
-#   root/data/         an empty directory, so that a new volume belongs to the user below
+#   root/seedlog       the statically linked binary; tests also use a debug build, with its libraries in root/
+#   data/              an empty directory, so that a new volume belongs to the user below
 FROM scratch
 # `ci/image` adds the version, the commit and the commit's time.
 LABEL org.opencontainers.image.title="seedlog" \
       org.opencontainers.image.description="A replicated commit log" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY root/seedlog /seedlog
-COPY --chown=65532:65532 root/data/ /data/
+COPY root/ /
+COPY --chown=65532:65532 data/ /data/
 # Not root. A number, because the image has no user database for a name.
 USER 65532:65532
 VOLUME /data

@@ -14,17 +14,18 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
-        with:
-          # Some tests build an earlier commit.
-          fetch-depth: 0
-      # As root, because the tests create networks, file systems and containers.
+      # As root, because the tests create networks and containers.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
 
+  nightly:
+    if: startsWith(github.ref, 'refs/tags/v')
+    uses: ./.github/workflows/nightly.yml
+
   release:
-    needs: check
+    needs: [check, nightly]
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -61,10 +61,12 @@ class Dev:
         rpc, http = free_port(10, nodes), free_port(1, nodes)
         self._command = [SEEDLOG, "dev", "--data-dir", data_dir, "--rpc-port", str(rpc)]
         self._command += ["--http-addr", f"127.0.0.1:{http}", "--nodes", str(nodes), "--output", "json", *options]
+        self._log_file = f"{data_dir}.log"
         self.start()
 
     def start(self) -> None:
-        self.process = subprocess.Popen(self._command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        with open(self._log_file, "a") as log:
+            self.process = subprocess.Popen(self._command, stdout=subprocess.PIPE, stderr=log)
         line = self.process.stdout.readline()
         assert line, f"it has ended with {self.process.wait()}"
         self.ready = json.loads(line)

@@ -7,11 +7,14 @@ fn main() {
 
 #[cfg(madsim)]
 fn main() -> std::process::ExitCode {
-    use seedlog_sim::each::{run_each, run_plan};
+    use seedlog_sim::each::{run_each, run_plans};
     use std::path::Path;
+    use std::time::Duration;
 
     /// Chosen once: together these seeds have every kind of fault.
     const SEEDS: std::ops::Range<u64> = 1_000..1_040;
+    /// The time limit of each run. A run takes a few seconds.
+    const RUN_MAX: Duration = Duration::from_secs(180);
 
     if std::env::args().any(|argument| argument == "--list") {
         // The answer for tools that list tests: all seeds are one test.
@@ -20,28 +23,32 @@ fn main() -> std::process::ExitCode {
     }
     let program = Path::new(env!("CARGO_BIN_EXE_seedlog-sim"));
     let scenarios = scenarios();
-    println!("\nrunning {} tests", SEEDS.end - SEEDS.start + scenarios.len() as u64);
+    let name = |file: &std::path::PathBuf| format!("scenario {}", file.file_stem().unwrap_or_default().display());
+    let names: Vec<String> = SEEDS.map(|seed| format!("seed {seed}")).chain(scenarios.iter().map(name)).collect();
+    println!("\nrunning {} tests", names.len());
+
+    // The verdicts arrive in the order of the names.
+    let (sender, verdicts) = std::sync::mpsc::channel();
+    #[allow(clippy::disallowed_methods, reason = "the thread only waits for the processes of the simulation")]
+    std::thread::spawn(move || {
+        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        let send = |result| sender.send(verdict(result)).is_ok();
+        run_each(program, &[], SEEDS, jobs, send).expect("the simulation can be started");
+        run_plans(program, &scenarios, jobs, send).expect("the simulation can be started");
+    });
     let (mut passed, mut failed) = (0, 0);
-    let mut tell = |name: String, verdict: Result<(), String>| match verdict {
-        Ok(()) => {
-            passed += 1;
-            println!("test {name} ... ok");
+    for name in names {
+        match verdicts.recv_timeout(RUN_MAX) {
+            Ok(Ok(())) => {
+                passed += 1;
+                println!("test {name} ... ok");
+            }
+            Ok(Err(what)) => {
+                failed += 1;
+                println!("test {name} ... FAILED: {what}");
+            }
+            Err(error) => panic!("the test {name} gave no result within {RUN_MAX:?}: {error}"),
         }
-        Err(what) => {
-            failed += 1;
-            println!("test {name} ... FAILED: {what}");
-        }
-    };
-    run_each(program, &[], SEEDS, 2, |result| {
-        let seed = result.as_ref().map_or_else(|broken| broken.seed, |done| done.seed);
-        tell(format!("seed {seed}"), verdict(result));
-        true
-    })
-    .expect("the simulation can be started");
-    for scenario in scenarios {
-        let name = scenario.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let result = run_plan(program, &scenario).expect("the simulation can be started");
-        tell(format!("scenario {name}"), verdict(result));
     }
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
     println!("\ntest result: {verdict}. {passed} passed; {failed} failed; 0 ignored; 0 measured; 0 filtered out\n");

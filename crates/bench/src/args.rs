@@ -108,7 +108,7 @@ pub struct Peers {
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 
-    /// Also writes the tables to this file, between its lines `<!-- ci/bench-peers -->` and `<!-- end -->`
+    /// Also writes the tables to this file, between its lines `<!-- ci/bench peers -->` and `<!-- end -->`
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
 }

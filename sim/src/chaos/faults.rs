@@ -15,7 +15,7 @@ pub enum Step {
     Start(u32),
     Pause(u32),
     Continue(u32),
-    /// Begins a fault of `ci/faults.c`: the name of its file, and the text in the file.
+    /// Begins a fault of `ci/lib/faults.c`: the name of its file, and the text in the file.
     BeginFault(u32, &'static str, String),
     EndFault(u32, &'static str),
     Cut(Vec<Link>),

@@ -41,7 +41,7 @@ struct Options {
     /// The seedlog program
     #[arg(long, value_name = "FILE")]
     program: PathBuf,
-    /// The library that the nodes preload: ci/faults.c
+    /// The library that the nodes preload: ci/lib/faults.c
     #[arg(long, value_name = "FILE")]
     faults: PathBuf,
     /// A directory for the nodes' files. Those of failed runs stay there

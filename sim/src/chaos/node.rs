@@ -62,7 +62,8 @@ impl Node {
 
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "{} runs already", name(self.number));
-        let log = File::options().create(true).append(true).open(self.dir.join("log")).expect("the run's own file");
+        let log =
+            File::options().create(true).append(true).open(self.dir.join("node.log")).expect("the run's own file");
         let mut command = Command::new(&self.program);
         command.args(["agent", "--insecure"]).args(&self.arguments).stdout(Stdio::null()).stderr(log);
         command.env("FAULTS", self.dir.join("faults")).env("LD_PRELOAD", &self.faults);
@@ -109,7 +110,7 @@ impl Node {
         self.dir.join("faults/unsynced")
     }
 
-    /// Begins a fault of `ci/faults.c`.
+    /// Begins a fault of `ci/lib/faults.c`.
     pub fn begin_fault(&self, fault: &str, with: &str) {
         // The library may read the file at any time, so it appears as a whole.
         let new = self.dir.join("new-fault");
@@ -125,7 +126,7 @@ impl Node {
         self.dir.join("faults").join(fault)
     }
 
-    /// Ends all faults of `ci/faults.c`.
+    /// Ends all faults of `ci/lib/faults.c`.
     pub fn end_all_faults(&self) {
         let all = fs::read_dir(self.dir.join("faults")).expect("the run's own files").flatten();
         // The directory `unsynced` stays.

@@ -1,4 +1,4 @@
-//! Takes back unsynced writes, as a power loss does. `ci/faults.c` saves what each write replaces, until a sync.
+//! Takes back unsynced writes, as a power loss does. `ci/lib/faults.c` saves what each write replaces, until a sync.
 //!
 //! A power loss here is milder than a simulated one: of the unsynced writes to one file, the last ones disappear, and the
 //! others survive. What a node writes through a memory map survives, and so do new, renamed and removed files.

@@ -15,23 +15,32 @@ pub struct MetaArgs {
     /// Add the process id to each trace; the check must then fail
     #[arg(long)]
     canary: bool,
+    /// Leave out the run in an unoptimised build, which takes minutes to compile
+    #[arg(long)]
+    one_build: bool,
     #[command(flatten)]
     size: Size,
 }
 
-pub fn meta(MetaArgs { seeds, canary, size }: &MetaArgs) -> Result<bool, String> {
+pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bool, String> {
     // Copies this program, because the other build replaces it.
     let kept = tempfile::tempdir().map_err(|error| error.to_string())?;
     let here = kept.path().join("seedlog-sim");
     this_program().and_then(|this| std::fs::copy(this, &here)).map_err(|error| error.to_string())?;
-    let other = build::build(Path::new("."), build::How::Unoptimised, build::Told::AsItComes)?;
-    if std::fs::read(&here).ok() == std::fs::read(&other).ok() {
-        return Err("this build is not optimised, so there is no second build to compare with".to_owned());
+    let mut programs = vec![here.clone(), here.clone()];
+    let mut runs = "twice in this build";
+    if !one_build {
+        let other = build::build(Path::new("."), build::How::Unoptimised, build::Told::AsItComes)?;
+        if std::fs::read(&here).ok() == std::fs::read(&other).ok() {
+            return Err("this build is not optimised, so there is no second build to compare with".to_owned());
+        }
+        programs.push(other);
+        runs = "twice in this build and once in an unoptimised build";
     }
     let mut hashes: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let canary = canary.then(|| "--canary".to_owned());
     let extra: Vec<String> = size.arguments().into_iter().chain(canary).collect();
-    for program in [&here, &here, &other] {
+    for program in &programs {
         run_each(program, &extra, seeds.clone(), 2, |result| {
             let (seed, hash) = match result {
                 Ok(done) => (done.seed, format!("{} over {} events", done.trace_hash, done.events)),
@@ -48,11 +57,9 @@ pub fn meta(MetaArgs { seeds, canary, size }: &MetaArgs) -> Result<bool, String>
             say!("seed {seed}: {}", hashes[0]);
         } else {
             same = false;
-            say!(
-                "seed {seed} failed: determinism: two runs of this build and one of an unoptimised build gave {hashes:#?}"
-            );
+            say!("seed {seed} failed: determinism: it ran {runs}, and gave {hashes:#?}");
         }
     }
-    say!("{} seeds, each run twice in this build and once in an unoptimised build", hashes.len());
+    say!("{} seeds, each run {runs}", hashes.len());
     Ok(same)
 }

@@ -11,7 +11,7 @@ use crate::table;
 use std::fmt::Write as _;
 use std::path::Path;
 
-const BEGIN: &str = "<!-- ci/bench-peers -->";
+const BEGIN: &str = "<!-- ci/bench peers -->";
 const END: &str = "<!-- end -->";
 
 pub fn page(
@@ -75,9 +75,9 @@ mod tests {
 
     #[test]
     fn only_the_text_between_the_markers_is_replaced() {
-        let page = "a\n<!-- ci/bench-peers -->\nold\n<!-- end -->\nb\n";
+        let page = "a\n<!-- ci/bench peers -->\nold\n<!-- end -->\nb\n";
         let new = between(page, "new\n").unwrap();
-        assert_eq!(new, "a\n<!-- ci/bench-peers -->\n\nnew\n\n<!-- end -->\nb\n");
+        assert_eq!(new, "a\n<!-- ci/bench peers -->\n\nnew\n\n<!-- end -->\nb\n");
         assert_eq!(between(&new, "new\n").unwrap(), new);
         assert_eq!(between("a", "new"), Err(BEGIN));
         assert_eq!(between(BEGIN, "new"), Err(END));

@@ -1,5 +1,5 @@
-//! Serves `proto/log/v1/openapi.json`. The tests compare it with the routes; `ci/openapi` compares it with a running
-//! node.
+//! Serves `proto/log/v1/openapi.json`. The tests compare it with the routes; `ci/steps/openapi` compares it with a
+//! running node.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, header};

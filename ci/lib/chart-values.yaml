@@ -1,0 +1,70 @@
+# The sets of values with which ci/lib/charts.py renders each chart, and the values that a chart must refuse, with a
+# part of the message.
+seedlog:
+  valid:
+    defaults: {}
+    one node: { replicaCount: 1 }
+    five nodes: { replicaCount: 5, persistence: { size: 1Ti, storageClass: fast } }
+    other names: { nameOverride: log, image: { repository: registry.example/seedlog, tag: 1.2.3, pullPolicy: Always } }
+    a long name: { fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-service }
+    settings: &settings
+      config: { dead-server-grace: 7d, heartbeat-ms: 300, segment-bytes-max: 128MiB, scrub-rate: "0", log: debug, trace-ratio: 0.05 }
+      extraEnv: [{ name: SEEDLOG_HTTP_ADDR, value: "[::]:8080" }]
+      httpHosts: [log.example.org]
+    TLS from a Secret: &tls { tls: { existingSecret: my-certificate }, gossip: { existingSecret: my-gossip-key } }
+    TLS from cert-manager: &cert-manager
+      tls: { issuerRef: { name: my-ca, kind: ClusterIssuer, group: cert-manager.io } }
+      gossip: { existingSecret: my-gossip-key }
+    encrypted gossip without TLS: { gossip: { existingSecret: my-gossip-key } }
+    a service per pod from Metacontroller: { service: { lb: true } }
+    a service per pod from Helm: &outside
+      service:
+        lb: true
+        lbMode: static
+        lbDomain: log.example.org
+        lbAnnotations: { example.org/kind: internal }
+        lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
+    TLS for clients outside: { <<: [*cert-manager, *outside], replicaCount: 5 }
+    a node port: { service: { type: NodePort, annotations: { example.org/a: b } } }
+    monitoring: { serviceMonitor: { enabled: true, labels: { release: prometheus } }, prometheusRule: { enabled: true } }
+    placement:
+      spread: { nodes: DoNotSchedule, zones: DoNotSchedule }
+      nodeSelector: { disk: ssd }
+      tolerations: [{ key: dedicated, operator: Exists }]
+      affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } }
+      priorityClassName: high
+      imagePullSecrets: [{ name: registry }]
+    a cluster that chooses the user: { podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null } }
+    nothing optional:
+      networkPolicy: { enabled: false }
+      podDisruptionBudget: { enabled: false }
+      serviceAccount: { create: false }
+      resources: null
+    clients of two namespaces:
+      networkPolicy:
+        from:
+          - podSelector: {}
+          - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: web } }
+    everything: { <<: [*settings, *tls, *outside], podLabels: { a: b }, podAnnotations: { c: d } }
+  refused:
+    - [{ replicaCount: 0 }, "replicaCount: Must be greater than or equal to 1"]
+    - [{ replicas: 5 }, "Additional property replicas is not allowed"]
+    - [{ config: { segment-size: 1MiB } }, "config: Additional property segment-size is not allowed"]
+    - [{ config: { heartbeat-ms: 1 } }, "config.heartbeat-ms: Must be greater than or equal to 10"]
+    - [{ image: { pullPolicy: Sometimes } }, 'must be one of the following: "Always", "IfNotPresent", "Never"']
+    - [{ persistence: { size: 10GB } }, "persistence.size: Does not match pattern"]
+    - [{ service: { lbMode: helm } }, 'must be one of the following: "metacontroller", "static"']
+    - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]
+    - [{ tls: { existingSecret: a, issuerRef: { name: b } }, gossip: { existingSecret: c } }, "not both"]
+metacontroller:
+  valid:
+    defaults: {}
+    other images:
+      metacontroller: { image: registry.example/metacontroller:v4.17.2 }
+      hook: { image: { repository: registry.example/seedlog, tag: 1.2.3 } }
+      imagePullSecrets: [{ name: registry }]
+      nodeSelector: { disk: ssd }
+      tolerations: [{ key: dedicated, operator: Exists }]
+  refused:
+    - [{ image: a }, "Additional property image is not allowed"]
+    - [{ hook: { image: a } }, "hook.image: Invalid type"]

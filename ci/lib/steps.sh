@@ -1,0 +1,171 @@
+# Runs steps with time limits. .ci/run, ci/nightly and ci/check source this file, declare their steps, and call
+# `run_steps "$@"`.
+#
+# Each step has its own process group and its own TMPDIR. Tests write the logs of their nodes there, to files whose
+# names end in `.log`. When a step or one of its tests reaches its limit, the run shows these files.
+#
+#   SEED=N               the seed of the run, instead of the one that the script chooses
+#   TEST_SECONDS_MAX=N   the limit of each test of `cargo test` (default 180, at least 60)
+
+test_seconds_max=${TEST_SECONDS_MAX:-180}
+step_names=()
+declare -A step_minutes_max step_commands
+# The rows of the closing table.
+results=()
+# The process group and the directory of the running step, and the process groups of `in_background`.
+step_group= step_dir= background_groups=()
+
+# step NAME MINUTES_MAX COMMAND..: declares a step. The command may be a function. The limit includes the builds that
+# the step needs when it runs alone.
+step() {
+    step_names+=("$1")
+    step_minutes_max[$1]=$2
+    step_commands[$1]=$(printf '%q ' "${@:3}")
+}
+
+# in_background COMMAND..: prepares a later step with the lowest priority. That step repeats the command, and so reports
+# its errors.
+in_background() {
+    set -m
+    (renice -n 19 "$BASHPID" || true; "$@") < /dev/null > /dev/null 2>&1 &
+    set +m
+    background_groups+=("$!")
+    disown
+}
+
+# Prints a number that depends only on the names and the contents of the project's files, committed or not.
+seed_of_tree() {
+    local hash
+    # git also lists a deleted file, until the deletion is staged.
+    hash=$(git ls-files -z --cached --others --exclude-standard | LC_ALL=C sort -z |
+        { xargs -0 sha256sum 2> /dev/null || true; } | sha256sum)
+    echo $((16#${hash:0:8}))
+}
+
+# use_seed DEFAULT: gives the seed of the run to sweeps, property tests and the tests under cfg(madsim)
+use_seed() {
+    SEED=${SEED:-$1}
+    [[ "$SEED" =~ ^(0|[1-9][0-9]{0,17})$ ]] || usage_error "SEED is ${SEED@Q}; it must be a number of at most 18 digits"
+    export SEED PROPTEST_RNG_SEED=$SEED MADSIM_TEST_SEED=$SEED
+}
+
+usage_error() {
+    echo "$0: $*" >&2
+    exit 2
+}
+
+# slow_tests OUTPUT: prints the tests that have run for more than 60 s and have not ended, according to Rust's harness
+slow_tests() {
+    awk '
+        sub(/ has been running for over 60 seconds$/, "") { sub(/^(.* )?test /, ""); slow[$0]; next }
+        /^test result: / { split("", slow) }
+        { for (name in slow) if (index($0, "test " name " ") == 1) delete slow[name] }
+        END { for (name in slow) print name }' "$1"
+}
+
+# wait_for_step NAME: waits until the step ends. If it reaches a limit first, prints which one.
+wait_for_step() {
+    local deadline=$((SECONDS + step_minutes_max[$1] * 60)) test
+    local -A test_started
+    until timeout 2 tail --pid "$step_group" --sleep-interval 0.1 --follow /dev/null; do
+        while read -r test; do
+            test_started[$test]=${test_started[$test]:-$((SECONDS - 60))}
+            if ((SECONDS - ${test_started[$test]} >= test_seconds_max)); then
+                echo "the test $test did not end within $test_seconds_max s"
+                return
+            fi
+        done < <(slow_tests "$step_dir/output")
+        if ((SECONDS >= deadline)); then
+            echo "the step did not end within ${step_minutes_max[$1]} min"
+            return
+        fi
+    done
+}
+
+show_processes_and_logs() {
+    printf '\n--- the processes of the step\n'
+    pgrep --list-full --pgroup "$step_group" | cut -c 1-200 || true
+    find "$step_dir" -name '*.log' -type f -printf '--- the end of %P\n' -exec tail --lines 50 {} \; || true
+}
+
+# Ends the processes that the step has left, and removes its files. Scripts get 30 s to remove their containers.
+clean_up_step() {
+    [[ -n "$step_group" ]] || return 0
+    local deadline=$((SECONDS + 30))
+    kill -TERM -- "-$step_group" 2> /dev/null || true
+    while pgrep --pgroup "$step_group" --runstates D,R,S > /dev/null && ((SECONDS < deadline)); do sleep 0.1; done
+    kill -KILL -- "-$step_group" 2> /dev/null || true
+    awk -v dir="$step_dir/" 'index($2, dir) == 1 { print $2 }' /proc/mounts | xargs -r umount --lazy || true
+    rm -rf --one-file-system "$step_dir" || true
+    step_group=
+}
+
+# run_step NAME: sets `failure` to the reason why the step failed, or to nothing. The function returns no error, because
+# bash would ignore `set -e` in the step if the caller tested the result.
+run_step() {
+    local started=$SECONDS printer report=
+    printf '\n=== %s (after %s s)\n' "$1" "$SECONDS"
+    step_dir=$(mktemp -d)
+    # Containers and apt run as other users.
+    chmod 755 "$step_dir"
+    : > "$step_dir/output"
+    set -m
+    (set +m; export TMPDIR=$step_dir; eval "${step_commands[$1]}") < /dev/null >> "$step_dir/output" 2>&1 &
+    set +m
+    step_group=$!
+    tail --lines +1 --pid "$step_group" --sleep-interval 0.1 --follow "$step_dir/output" &
+    printer=$!
+    wait_for_step "$1" > "$step_dir/limit"
+    failure=$(< "$step_dir/limit")
+    if [[ -n "$failure" ]]; then
+        report=$(show_processes_and_logs)
+        disown "$step_group" 2> /dev/null || true
+    else
+        wait "$step_group" || failure="exit code $?"
+        wait "$printer"
+    fi
+    clean_up_step
+    [[ -z "$failure" ]] || printf '%s\n%s failed: %s\n' "$report" "$1" "$failure"
+    results+=("$(printf '%-16s %7d  %s%s' "$1" $((SECONDS - started)) "${failure:+FAILED: }" "${failure:-passed}")")
+}
+
+end_run() {
+    local group
+    clean_up_step
+    for group in "${background_groups[@]}"; do kill -- "-$group" 2> /dev/null || true; done
+}
+trap end_run EXIT
+
+# run_steps [NAME..]: runs these steps, or all, and prints a table. The first failure ends the run, unless `keep_going`
+# is set.
+run_steps() {
+    local name failure failed=()
+    if [[ "${1:-}" == --help || "${1:-}" == -h ]]; then
+        sed -n '2,/^[^#]/s/^# \?//p' "$script"
+        printf '\nSteps: %s\n' "${step_names[*]}" | fmt --width 120
+        return
+    fi
+    for name in "$@"; do
+        [[ -n "$name" && -n "${step_commands[$name]:-}" ]] ||
+            usage_error "there is no step ${name@Q}; the steps are: ${step_names[*]}"
+    done
+    [[ "$test_seconds_max" =~ ^[1-9][0-9]*$ ]] && ((test_seconds_max >= 60)) ||
+        usage_error "TEST_SECONDS_MAX is ${test_seconds_max@Q}; it must be a number of at least 60"
+    (($#)) || set -- "${step_names[@]}"
+    # With one thread, Rust's harness does not report slow tests.
+    ((${RUST_TEST_THREADS:-$(nproc)} > 1)) || export RUST_TEST_THREADS=2
+    echo "SEED=$SEED (the first seed of sweeps; also PROPTEST_RNG_SEED and MADSIM_TEST_SEED)"
+    for name in "$@"; do
+        run_step "$name"
+        [[ -n "$failure" ]] || continue
+        failed+=("$name")
+        [[ -n "${keep_going:-}" ]] || break
+    done
+    printf '\n%-16s %7s\n' step seconds
+    printf '%s\n' "${results[@]}"
+    printf '%-16s %7d  %s of %s steps passed, SEED=%s\n' total "$SECONDS" $((${#results[@]} - ${#failed[@]})) $# "$SEED"
+    if ((${#failed[@]})); then
+        printf '\nTo repeat the failure: SEED=%s %s %s\n' "$SEED" "$script" "${failed[*]}"
+        return 1
+    fi
+}
