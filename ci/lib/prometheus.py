@@ -163,7 +163,7 @@ class Test:
         cleanup.callback(self.over.set)
         self.all_ready()
         # With 1 MiB for each index, the log then takes a fifth of the disk.
-        self.command("retention", "--max-bytes", "2MiB", "--addr", self.addr())
+        self.command("retention", "--max-bytes", "2MiB", "--yes", "--addr", self.addr())
         for load in (self.produce, self.consume):
             threading.Thread(target=load, daemon=True).start()
         self.prometheus = Prometheus(scratch, self.nodes, port + 9)

@@ -16,12 +16,12 @@ use std::str::FromStr;
 #[command(after_help = "\
 The record at OFFSET becomes the first record of the log. With the log's end as OFFSET, all records are deleted,
 and the next record still gets the next offset. Deleted records cannot be restored. The disk space of a segment
-is freed when all its records are deleted. On a terminal, the command says what it deletes, and asks.
+is freed when all its records are deleted. The command says what it deletes, and asks; a script needs --yes.
 
 Examples:
   seedlog trim 1000                         deletes offsets 0 to 999
   seedlog trim 1000 --yes                   does not ask
-  seedlog trim 1000 --output json | jq .first_offset")]
+  seedlog trim 1000 --yes --output json | jq .first_offset")]
 pub struct Trim {
     /// The first record to keep
     pub offset: u64,
@@ -69,8 +69,8 @@ pub struct Fence {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 A limit that is not given stays as it is, and `none` removes a limit. The leader deletes whole segments, so records
-may stay a little longer than the limits say, but are never deleted earlier. On a terminal, the command asks before
-it sets a limit that deletes records at once.
+may stay a little longer than the limits say, but are never deleted earlier. The command asks before it sets a
+limit that deletes records at once; a script needs --yes for such a limit.
 
 The leader counts the age of the records while there is an age limit. After the first --max-age, all records that
 are in the log stay for this time. `seedlog trim` deletes them at once.
@@ -128,13 +128,13 @@ pub async fn trim(args: Trim, format: Output) -> Result<ExitCode, Failure> {
         confirm(&format!("{}, about {share} bytes", counted(deleted, "record")))?;
     }
     let first = client.trim(args.offset).await.map_err(|error| Failure::call(&addr, error))?;
-    output::result(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
+    output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
 }
 
-/// On a terminal, asks whether to delete `what`.
+/// Asks whether to delete `what`. Without a terminal, the answer is no.
 fn confirm(what: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Ok(());
+        return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
     }
     eprint!("delete {what}? They cannot be restored. [y/N] ");
     let mut answer = String::new();
@@ -160,7 +160,7 @@ pub async fn fence(args: Fence, format: Output) -> Result<ExitCode, Failure> {
     };
     let fencing = Fencing { token: args.token, required };
     client.fence(fencing).await.map_err(|error| Failure::call(&addr, error))?;
-    output::result(format, &fencing_json(fencing), &format!("fencing: {}\n", fencing_text(fencing)))
+    output::change(format, &fencing_json(fencing), &format!("fencing: {}\n", fencing_text(fencing)))
 }
 
 pub async fn retention(args: Retention, format: Output) -> Result<ExitCode, Failure> {
@@ -181,24 +181,27 @@ pub async fn retention(args: Retention, format: Output) -> Result<ExitCode, Fail
             age_ms_max: args.max_age.map_or(now.age_ms_max, |Limit(limit)| limit.map_or(0, |Age(ms)| ms)),
         }
     };
-    if let Some(what) = deleted_at_once(now, retention, described.bytes).filter(|_| !args.yes) {
+    if let Some(what) = deleted_at_once(now, retention, &described).filter(|_| !args.yes) {
         confirm(&what)?;
     }
-    if args.none || args.max_age.is_some() || args.max_bytes.is_some() {
-        client.set_retention(retention).await.map_err(|error| Failure::call(&addr, error))?;
+    let text = format!("retention: {}\n", retention_text(retention));
+    if !args.none && args.max_age.is_none() && args.max_bytes.is_none() {
+        return output::result(format, &retention_json(retention), &text);
     }
-    output::result(format, &retention_json(retention), &format!("retention: {}\n", retention_text(retention)))
+    client.set_retention(retention).await.map_err(|error| Failure::call(&addr, error))?;
+    output::change(format, &retention_json(retention), &text)
 }
 
 /// The records that a change of the limits deletes at once, in words.
-fn deleted_at_once(now: Limits, new: Limits, log_bytes: u64) -> Option<String> {
+fn deleted_at_once(now: Limits, new: Limits, log: &DescribeResponse) -> Option<String> {
+    let (records, log_bytes) = (log.next_offset.saturating_sub(log.first_offset), log.bytes);
     // Without an age limit the leader does not count the age of records, so a first limit deletes none.
     let is_shorter = new.age_ms_max > 0 && new.age_ms_max < now.age_ms_max;
-    let by_age = is_shorter.then(|| format!("the records older than {}", Age(new.age_ms_max)));
+    let by_age = is_shorter.then(|| format!("the records older than {} (at most {records})", Age(new.age_ms_max)));
     let is_smaller = new.bytes_max > 0 && new.bytes_max < log_bytes && new.bytes_max != now.bytes_max;
     let by_size = is_smaller.then(|| format!("the oldest records, about {} bytes", log_bytes - new.bytes_max));
     let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
-    (!both.is_empty()).then(|| both.join(" and "))
+    (records > 0 && !both.is_empty()).then(|| both.join(" and "))
 }
 
 fn fencing_json(fencing: Fencing) -> Value {

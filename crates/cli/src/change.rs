@@ -84,7 +84,7 @@ pub struct RaiseLevel {
 pub async fn raise_level(args: RaiseLevel, format: Output) -> Result<ExitCode, Failure> {
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
     let level = client.raise_feature_level().await.map_err(|error| Failure::call(&addr, error))?;
-    output::result(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
+    output::change(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
 }
 
 pub async fn remove(args: Remove, format: Output) -> Result<ExitCode, Failure> {
@@ -92,7 +92,7 @@ pub async fn remove(args: Remove, format: Output) -> Result<ExitCode, Failure> {
     let servers = members.servers;
     let id = resolve(&args.server, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::call(&addr, error))?;
-    output::result(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
+    output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
 }
 
 pub async fn replace(args: Replace, format: Output) -> Result<ExitCode, Failure> {
@@ -105,7 +105,7 @@ pub async fn replace(args: Replace, format: Output) -> Result<ExitCode, Failure>
     let new = resolve_among(&args.new, &others, &all)?;
     client.replace_server(&old, &new).await.map_err(|error| Failure::call(&addr, error))?;
     let shown = json!({ "old": as_json(&old, &all), "new": as_json(&new, &all) });
-    output::result(format, &shown, &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)))
+    output::change(format, &shown, &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)))
 }
 
 pub async fn transfer_leader(args: TransferLeader, format: Output) -> Result<ExitCode, Failure> {
@@ -114,10 +114,10 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Result<Exi
     let to = args.server.as_deref().map(|given| resolve(given, &servers)).transpose()?;
     let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::call(&addr, error))?;
     match leader {
-        Some(id) => output::result(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
+        Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
         None => {
             let text = "the leader has handed over; `seedlog servers` shows the new leader\n";
-            output::result(format, &json!({ "id": null, "name": null }), text)
+            output::change(format, &json!({ "id": null, "name": null }), text)
         }
     }
 }

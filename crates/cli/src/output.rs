@@ -58,3 +58,13 @@ pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Result
     }?;
     Ok(ExitCode::SUCCESS)
 }
+
+/// Prints the result of a command that has changed something. If stdout fails, the result goes to stderr and the
+/// command still succeeds: after a failure, a script would make the change a second time.
+pub fn change(format: Output, as_json: &impl Serialize, as_text: &str) -> Result<ExitCode, Failure> {
+    if let Err(failure) = result(format, as_json, as_text) {
+        // stderr may fail for the same reason.
+        let _ = write!(io::stderr(), "seedlog: {failure}; the result: {as_text}");
+    }
+    Ok(ExitCode::SUCCESS)
+}

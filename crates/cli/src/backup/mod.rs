@@ -65,7 +65,7 @@ pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
         "confirmed": is_confirmed,
     });
     let text = format!("the backup has the records before offset {next_offset}; {new_records} are new\n");
-    output::result(format, &as_json, &text)
+    output::change(format, &as_json, &text)
 }
 
 /// Reads the TARGET of a command.

@@ -85,7 +85,7 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
         moment::shown(time_ms as i64),
         dir.display(),
     );
-    output::result(format, &as_json, &text)
+    output::change(format, &as_json, &text)
 }
 
 fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {

@@ -66,7 +66,7 @@ impl Init {
 
 pub fn run(args: Init, format: Output) -> Result<ExitCode, Failure> {
     let paths: Vec<String> = create(&args)?.iter().map(|path| path.display().to_string()).collect();
-    output::result(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
+    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
 }
 
 /// Creates all files and returns their paths.

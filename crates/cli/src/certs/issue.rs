@@ -66,5 +66,5 @@ pub fn run(args: Issue, format: Output) -> Result<ExitCode, Failure> {
     let written = Authority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
     files::write(&written, force)?;
     let paths = written.map(|file| file.path.display().to_string());
-    output::result(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
+    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
 }

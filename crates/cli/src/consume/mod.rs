@@ -245,7 +245,15 @@ async fn copy(
         written(out.flush())?;
         return Err(match last {
             Some(last) => {
-                Failure::new(format!("{addr}: no more records: {why}; `--from {}` continues from here", last + 1))
+                let hint = match why.out_of_range() {
+                    Some(kept) if kept.start > last + 1 => format!(
+                        "; the records {}..{} were trimmed, and `--from {1}` continues after them",
+                        last + 1,
+                        kept.start
+                    ),
+                    _ => format!("; `--from {}` continues from here", last + 1),
+                };
+                Failure::new(format!("{addr}: no more records: {why}{hint}"))
             }
             None => Failure::call(addr, why),
         });

@@ -82,7 +82,7 @@ impl Summary {
             repeated => format!(" ({repeated} were already in the log)"),
         };
         let text = format!("{} acknowledged{offsets}{repeated}\n", output::counted(self.acked, "record"));
-        output::result(format, self, &text).map(drop)
+        output::change(format, self, &text).map(drop)
     }
 }
 

@@ -75,7 +75,7 @@ fn recover(args: &Recover, format: Output) -> Result<ExitCode, Failure> {
         "node_id": format!("{:016x}", founded.node_id),
         "survivor": survivor.as_json(),
     });
-    output::result(format, &shown, &next_steps(&to, founded, &survivor))
+    output::change(format, &shown, &next_steps(&to, founded, &survivor))
 }
 
 fn absolute(dir: &Path) -> Result<PathBuf, Failure> {

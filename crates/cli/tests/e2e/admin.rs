@@ -35,13 +35,13 @@ fn describe_shows_the_offsets_and_the_limits_of_a_log() {
 fn trimmed_records_are_gone_and_offsets_continue() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"0\n1\n2\n3\n");
-    assert_eq!(as_text(&node, &["trim", "3"]), "the first offset is 3\n");
-    assert_eq!(as_json(&node, &["trim", "1"]), json!({ "first_offset": 3 }));
+    assert_eq!(as_text(&node, &["trim", "3", "--yes"]), "the first offset is 3\n");
+    assert_eq!(as_json(&node, &["trim", "1", "--yes"]), json!({ "first_offset": 3 }));
     assert_eq!(as_text(&node, &["consume"]), "3\n");
     let gone = run(&["consume", "--from", "1", "--addr", &node.rpc], b"");
     assert_eq!(gone.status.code(), Some(1));
     assert!(text(&gone.stderr).contains("the only valid offset is 3"), "{}", text(&gone.stderr));
-    assert_eq!(as_text(&node, &["trim", "4"]), "the first offset is 4\n");
+    assert_eq!(as_text(&node, &["trim", "4", "--yes"]), "the first offset is 4\n");
     let next = as_json(&node, &["describe"]);
     assert_eq!([&next["first_offset"], &next["next_offset"]], [4, 4]);
     let wrong = run(&["trim", "-1", "--addr", &node.rpc], b"");

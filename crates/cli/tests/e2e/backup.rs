@@ -188,7 +188,7 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     let line = [vec![b'x'; 100_000], b"\n".to_vec()].concat();
     must(&["produce", "--addr", &node.rpc], &line.repeat(40));
     must(&["fence", "7", "--addr", &node.rpc], b"");
-    must(&["trim", "30", "--addr", &node.rpc], b"");
+    must(&["trim", "30", "--yes", "--addr", &node.rpc], b"");
     // The log no longer has what follows the first backup.
     let missed = backup(&empty, &node.rpc);
     let first_kept = missed["missed"]["next_offset"].as_u64().unwrap();
@@ -219,7 +219,7 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     produce(json!({ "records": [record, record, record] }));
     backup(&target, &node.rpc);
     produce(json!({ "records": [record, record, record] }));
-    must(&["trim", "2", "--addr", &node.rpc], b"");
+    must(&["trim", "2", "--yes", "--addr", &node.rpc], b"");
     backup(&target, &node.rpc);
     let times: Vec<i64> = records(&node.rpc)
         .lines()

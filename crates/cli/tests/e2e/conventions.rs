@@ -128,7 +128,7 @@ fn a_trim_past_the_end_is_refused() {
     must(&[&["produce"][..], &addr].concat(), b"a\nb\n");
     let refused = fails(&[&["trim", "3"][..], &addr].concat(), b"");
     assert!(refused.contains("offset 3 is past the log's end, 2"), "{refused}");
-    assert_eq!(text(&must(&[&["trim", "2"][..], &addr].concat(), b"")), "the first offset is 2\n");
+    assert_eq!(text(&must(&[&["trim", "2", "--yes"][..], &addr].concat(), b"")), "the first offset is 2\n");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     must(&["retention", "--max-age", "7d", "--addr", &node.rpc], b"");
     for (args, question) in [
         (&["trim", "1"][..], "delete 1 record, about "),
-        (&["retention", "--max-age", "1h"], "delete the records older than 1h? "),
+        (&["retention", "--max-age", "1h"], "delete the records older than 1h (at most "),
         (&["retention", "--max-bytes", "1"], "delete the oldest records, about "),
     ] {
         let (code, shown) = typed(args, "n\n");

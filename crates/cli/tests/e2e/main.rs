@@ -49,6 +49,7 @@ mod recover;
 mod servers;
 mod shell;
 mod stalled_disk;
+mod surprises;
 mod tail;
 mod tls;
 mod traces;

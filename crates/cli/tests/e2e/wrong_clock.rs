@@ -42,6 +42,6 @@ fn a_leader_whose_clock_is_a_month_ahead_for_a_moment_deletes_nothing_and_retent
     let last_ms = json_of(leader, &["describe"])["last_time_ms"].as_u64().unwrap();
     assert!(last_ms <= now_ms + 60_000, "the log's time is {} ms ahead", last_ms - now_ms);
 
-    must(&["retention", "--max-age", "1s", "--addr", &nodes[0].rpc], b"");
+    must(&["retention", "--max-age", "1s", "--yes", "--addr", &nodes[0].rpc], b"");
     within(SOON, || (json_of(leader, &["describe"])["first_offset"] != 0).then_some(()));
 }

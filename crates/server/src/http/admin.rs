@@ -26,22 +26,23 @@ struct Trim {
     first_offset: Whole<u64>,
 }
 
-/// A request sets both limits at once. A missing one means no limit.
+/// A limit that a request leaves out stays as it is; 0 means no limit. An answer has both fields.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RetentionJson {
-    #[serde(default)]
-    bytes_max: Whole<u64>,
-    #[serde(default)]
-    age_ms_max: Whole<u64>,
+    #[serde(default, deserialize_with = "given")]
+    bytes_max: Option<Whole<u64>>,
+    #[serde(default, deserialize_with = "given")]
+    age_ms_max: Option<Whole<u64>>,
 }
 
+/// If a request leaves out `required`, it stays as it is.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FencingJson {
     token: Whole<u64>,
-    #[serde(default)]
-    required: bool,
+    #[serde(default, deserialize_with = "given")]
+    required: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -123,14 +124,21 @@ pub async fn retention(service: &Service) -> Result<Response, Failure> {
 }
 
 pub async fn set_retention(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let RetentionJson { bytes_max: Whole(bytes_max), age_ms_max: Whole(age_ms_max) } = json(body, RETENTION)?;
-    let retention = Some(Retention { bytes_max, age_ms_max });
+    let RetentionJson { bytes_max, age_ms_max } = json(body, RETENTION)?;
+    let now = service.describe(DescribeRequest::default()).await?.retention.unwrap_or_default();
+    let or = |given: Option<Whole<u64>>, now| given.map_or(now, |Whole(limit)| limit);
+    let retention =
+        Some(Retention { bytes_max: or(bytes_max, now.bytes_max), age_ms_max: or(age_ms_max, now.age_ms_max) });
     let set = service.set_retention(SetRetentionRequest { retention, ..SetRetentionRequest::default() }).await?;
     Ok(answer::json(&RetentionJson::from(set.retention)))
 }
 
 pub async fn fence(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let FencingJson { token: Whole(token), required } = json(body, FENCE)?;
+    let required = match required {
+        Some(required) => required,
+        None => service.describe(DescribeRequest::default()).await?.fencing.unwrap_or_default().required,
+    };
     let fencing = Some(Fencing { token, required });
     let set = service.fence(FenceRequest { fencing, ..FenceRequest::default() }).await?;
     Ok(answer::json(&FencingJson::from(set.fencing)))
@@ -179,14 +187,14 @@ pub(super) fn understood(body: &[u8]) -> [Result<(), super::body::BadBody>; 6] {
 impl From<Option<Retention>> for RetentionJson {
     fn from(kept: Option<Retention>) -> RetentionJson {
         let Retention { bytes_max, age_ms_max } = kept.unwrap_or_default();
-        RetentionJson { bytes_max: Whole(bytes_max), age_ms_max: Whole(age_ms_max) }
+        RetentionJson { bytes_max: Some(Whole(bytes_max)), age_ms_max: Some(Whole(age_ms_max)) }
     }
 }
 
 impl From<Option<Fencing>> for FencingJson {
     fn from(fencing: Option<Fencing>) -> FencingJson {
         let Fencing { token, required } = fencing.unwrap_or_default();
-        FencingJson { token: Whole(token), required }
+        FencingJson { token: Whole(token), required: Some(required) }
     }
 }
 

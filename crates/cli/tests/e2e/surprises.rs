@@ -1,0 +1,64 @@
+//! No command or request destroys what it does not name, and the exit code says what has happened.
+
+use crate::node::{Node, must, run, seedlog, text};
+use crate::preloaded::json_of;
+use serde_json::{Value, json};
+use std::io::Read as _;
+use std::process::Stdio;
+
+#[test]
+fn without_a_terminal_nothing_is_deleted_without_yes() {
+    let node = Node::start_with(&[]);
+    must(&["produce", "--addr", &node.rpc], b"a\nb\n");
+    let limits = json_of(&node, &["retention", "--max-age", "7d"]);
+    for (args, amount) in [
+        (&["trim", "2"][..], "to delete 2 records, about "),
+        (&["retention", "--max-bytes", "10"], "to delete the oldest records, about "),
+        (&["retention", "--max-age", "1s"], "to delete the records older than 1s (at most 2)"),
+    ] {
+        let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"n\n");
+        let stderr = text(&refused.stderr);
+        assert!(refused.status.code() == Some(2) && stderr.contains(amount) && stderr.contains("--yes"), "{stderr}");
+    }
+    let log = json_of(&node, &["describe"]);
+    assert_eq!((&log["first_offset"], &log["retention"]), (&json!(0), &limits));
+}
+
+#[test]
+fn a_request_keeps_the_settings_that_it_leaves_out() {
+    let node = Node::start_with(&[]);
+    let put =
+        |path, body: Value| serde_json::from_str::<Value>(&node.curl("PUT", path, &body.to_string()).body).unwrap();
+    put("/v1/fence", json!({"token": 1, "required": true}));
+    assert_eq!(put("/v1/fence", json!({"token": 2})), json!({"token": 2, "required": true}));
+    put("/v1/retention", json!({"age_ms_max": 60_000}));
+    assert_eq!(put("/v1/retention", json!({"bytes_max": 9})), json!({"bytes_max": 9, "age_ms_max": 60_000}));
+    assert_eq!(put("/v1/retention", json!({"age_ms_max": 0})), json!({"bytes_max": 9, "age_ms_max": 0}));
+}
+
+#[test]
+fn a_change_succeeds_although_its_result_cannot_be_printed_and_a_question_fails() {
+    let node = Node::start_with(&[]);
+    for (args, code, said) in [
+        (&["produce", "-m", "a"][..], 0, "1 record acknowledged"),
+        (&["trim", "1", "--yes"], 0, "the first offset is 1"),
+        (&["describe"], 1, "cannot write to stdout"),
+    ] {
+        let full = std::fs::File::create("/dev/full").unwrap();
+        let output = seedlog(args).args(["--addr", &node.rpc]).stdout(full).output().unwrap();
+        assert!(output.status.code() == Some(code) && text(&output.stderr).contains(said), "{output:?}");
+    }
+}
+
+#[test]
+fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
+    let node = Node::start_with(&[]);
+    // More than the buffers between the node and the reader take.
+    must(&["produce", "--addr", &node.rpc], format!("{}\n", "x".repeat(500_000)).repeat(80).as_bytes());
+    let mut consume = seedlog(&["consume", "--addr", &node.rpc]);
+    let mut reader = consume.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    json_of(&node, &["trim", "79", "--yes"]);
+    let stderr = text(&reader.wait_with_output().unwrap().stderr);
+    assert!(stderr.contains("..79 were trimmed, and `--from 79` continues"), "{stderr}");
+}
