@@ -24,7 +24,7 @@ pub struct Manifest {
 pub struct Finished {
     /// So many chunks belong to it. Later ones belong to a backup that is under way or was interrupted.
     pub chunks: usize,
-    /// When it was taken, in milliseconds since 1970.
+    /// When the backup last had all acknowledged records, in milliseconds since 1970.
     pub time_ms: u64,
 }
 

@@ -1,5 +1,6 @@
 //! Writes the log of a new node from a backup.
 
+use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::manifest::{ChunkInfo, Manifest, Position};
 use crate::target::Target;
@@ -19,13 +20,31 @@ const BATCH_BYTES: usize = 8 << 20;
 /// Where the restored log ends. A batch is restored completely or not at all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
-    /// It has only records before this offset.
+    /// It ends with the record before this offset. Later commands, such as a trim, are left out.
     Offset(u64),
     /// It has only records that were appended before this time, in milliseconds since 1970.
     Time(u64),
 }
 
 impl Until {
+    /// Whether the restored log may go on after `position`.
+    fn is_after(self, position: Position) -> bool {
+        match self {
+            Until::Offset(offset) => position.offset < offset,
+            Until::Time(_) => self.allows(position),
+        }
+    }
+
+    /// Removes the entries after this end from the chunk. Returns the position after the first removed entry.
+    fn cut(self, chunk: &mut Chunk) -> Position {
+        let mut position = Position::from(&chunk.before);
+        chunk.end_before(|fold| {
+            let before = std::mem::replace(&mut position, fold.into());
+            !self.is_after(before) || !self.allows(position)
+        });
+        position
+    }
+
     fn allows(self, end: Position) -> bool {
         match self {
             Until::Offset(offset) => end.offset <= offset,
@@ -66,10 +85,31 @@ pub struct Plan<'a> {
 /// Chooses the part of the last finished backup until `until`, or all of it.
 ///
 /// # Errors
-/// If there is no finished backup, or it does not have this part.
+/// If there is no finished backup, if it lacks records just before `until` or has none before it, or if `until` is an
+/// offset inside a batch.
 pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>, Error> {
     let (Manifest { cluster_id, chunks, .. }, _) = Manifest::read_finished(target).await?;
-    Ok(Plan { target, cluster_id, chunks: choose(&chunks, until)?.to_vec(), until })
+    let chosen = choose(&chunks, until)?.to_vec();
+    if let (Some(until), [first, ..], [.., last]) = (until, &chosen[..], &chosen[..]) {
+        let mut chunk = last.read(target).await?;
+        let (next, end) = (until.cut(&mut chunk), Position::from(&chunk.after));
+        let later = chunks.iter().find(|later| later.before.index > last.before.index).filter(|_| end == last.after);
+        let why = match (until, later) {
+            (_, Some(later)) if until.is_after(end) && later.before.offset > end.offset => {
+                Some(format!("it lacks the records {}..{}", end.offset, later.before.offset))
+            }
+            (Until::Offset(offset), _) if end.offset < offset => Some(format!(
+                "the records {}..{} are one batch, which is restored whole or not at all",
+                end.offset, next.offset
+            )),
+            _ => (end.trimmed.max(first.before.offset) == end.offset)
+                .then(|| "that log would have no records".to_owned()),
+        };
+        if let Some(why) = why {
+            return Err(Error::NotCovered { until: until.to_string(), why });
+        }
+    }
+    Ok(Plan { target, cluster_id, chunks: chosen, until })
 }
 
 impl Plan<'_> {
@@ -82,8 +122,8 @@ impl Plan<'_> {
         let (mut writer, mut end) = (None, Position::default());
         for info in &self.chunks {
             let mut chunk = info.read(self.target).await?;
-            if let Some(until) = self.until.filter(|until| !until.allows(info.after)) {
-                chunk.end_before(|fold| !until.allows(fold.into()));
+            if let Some(until) = self.until.filter(|until| !until.is_after(info.after)) {
+                until.cut(&mut chunk);
             }
             end = Position::from(&chunk.after);
             let (disk, dir) = (disk.clone(), dir.to_owned());
@@ -109,7 +149,7 @@ fn choose(chunks: &[ChunkInfo], until: Option<Until>) -> Result<&[ChunkInfo], Er
     {
         return Err(not_covered(until, format!("it ends at offset {}", end.offset)));
     }
-    let begins_in_time = |chunk: &ChunkInfo| until.is_none_or(|until| until.allows(chunk.before));
+    let begins_in_time = |chunk: &ChunkInfo| until.is_none_or(|until| until.is_after(chunk.before));
     let Some(last) = chunks.iter().rposition(begins_in_time) else {
         let start = chunks.first().map_or(0, |first| first.before.offset);
         return until.map_or(Ok(&[]), |until| Err(not_covered(until, format!("it begins at offset {start}"))));

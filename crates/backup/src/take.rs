@@ -51,7 +51,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     }
 
     let manifest = Manifest { cluster_id, ..manifest };
-    let mut copy = Copy { target, manifest, chunk: NewChunk::new(after), new_bytes: 0, missed: None };
+    let mut copy = Copy { target, manifest, chunk: NewChunk::new(after), new_records: 0, new_bytes: 0, missed: None };
     while let Some(answer) = answers.next().await {
         copy.add(answer?).await?;
         progress(copy.chunk.after.next_index(), end_index);
@@ -59,18 +59,10 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     if copy.chunk.after.next_index() < end_index {
         return Err(ended());
     }
-    copy.finish().await?;
-    let Copy { manifest, new_bytes, missed, .. } = copy;
+    copy.finish(confirmed).await?;
+    let Copy { manifest, new_records, new_bytes, missed, .. } = copy;
     let next_offset = manifest.end().offset;
-    let missed_records = missed.as_ref().map_or(0, |missed| missed.end - missed.start);
-    Ok(Taken {
-        cluster_id: manifest.cluster_id,
-        next_offset,
-        new_records: next_offset - backup.offset - missed_records,
-        new_bytes,
-        missed,
-        is_confirmed: confirmed,
-    })
+    Ok(Taken { cluster_id: manifest.cluster_id, next_offset, new_records, new_bytes, missed, is_confirmed: confirmed })
 }
 
 fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Result<(), Error> {
@@ -89,6 +81,7 @@ struct Copy<'a> {
     target: &'a mut Target,
     manifest: Manifest,
     chunk: NewChunk,
+    new_records: u64,
     new_bytes: u64,
     missed: Option<Range<u64>>,
 }
@@ -139,14 +132,18 @@ impl Copy<'_> {
         let next = NewChunk::new(self.chunk.after.clone());
         let (info, bytes) = std::mem::replace(&mut self.chunk, next).finish();
         self.target.write(&info.file, bytes).await?;
+        self.new_records += info.after.offset - info.before.offset;
         self.new_bytes += info.bytes;
         self.manifest.chunks.push(info);
         Ok(())
     }
 
-    async fn finish(&mut self) -> Result<(), Error> {
+    /// A backup that may lack acknowledged records can be restored, but does not count as fresh.
+    async fn finish(&mut self, is_confirmed: bool) -> Result<(), Error> {
         self.save().await?;
-        self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms: clock::wall_ms() });
+        let before_ms = self.manifest.finished.map_or(self.manifest.end().time_ms, |before| before.time_ms);
+        let time_ms = if is_confirmed { clock::wall_ms() } else { before_ms };
+        self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms });
         self.manifest.write(self.target).await
     }
 }

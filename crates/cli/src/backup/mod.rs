@@ -53,9 +53,6 @@ pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
     if let Some(missed) = &missed {
         tell("WARN", format_args!("the backup lacks the records {missed:?}: the log was trimmed before"));
     }
-    if !is_confirmed {
-        tell("WARN", "the server finds no leader, so the backup may lack the newest acknowledged records");
-    }
     let as_json = json!({
         "cluster_id": cluster_id,
         "next_offset": next_offset,
@@ -65,13 +62,22 @@ pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
         "confirmed": is_confirmed,
     });
     let text = format!("the backup has the records before offset {next_offset}; {new_records} are new\n");
-    output::change(format, &as_json, &text)
+    let done = output::change(format, &as_json, &text)?;
+    let unconfirmed =
+        || format!("{addr} finds no leader, so the backup may lack acknowledged records; ask another server");
+    if is_confirmed { Ok(done) } else { Err(Failure::new(unconfirmed())) }
 }
 
 /// Reads the TARGET of a command.
 fn target(given: &str) -> Result<Target, Failure> {
     if given.contains("://") {
         return Target::bucket(given).map_err(Failure::usage);
+    }
+    // As scp and rsync do, the command takes a colon before the first slash for the end of a host or a scheme.
+    if given == "-" || given.split('/').next().is_some_and(|first| first.contains(':')) {
+        return Err(Failure::usage(format!(
+            "{given:?} is neither a local directory nor s3://BUCKET/FOLDER; for a directory of this name, write ./{given}"
+        )));
     }
     let dir = std::path::absolute(given).map_err(|error| Failure::usage(format!("{given:?}: {error}")))?;
     Ok(Target::directory(Arc::new(RealDisk::new()), &dir))

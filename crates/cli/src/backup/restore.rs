@@ -19,8 +19,8 @@ The command writes the data directory of a new node, which is the only voter of 
 offsets, times and producers. Start a node with this data directory, then let other nodes with empty directories
 join it. Nodes of the old cluster cannot join.
 
---until-offset and --until-time undo a mistake: the restored log ends before it. A batch is restored completely or
-not at all.
+--until-offset and --until-time undo a mistake: the restored log ends before it. To undo a trim, give the offset at
+which the log ended at that time. An offset inside a batch is refused.
 
 Examples:
   seedlog restore /mnt/backup/seedlog /var/lib/seedlog
@@ -93,7 +93,8 @@ fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         files => files.map_err(Failure::new)?,
     };
-    if !files.is_empty() {
+    // A new ext4 volume has this directory.
+    if files.iter().any(|name| name != "lost+found") {
         return Err(Failure::new(format!(
             "{} is not empty: choose another directory, or delete this one if an earlier restore into it was interrupted",
             dir.display()

@@ -195,7 +195,10 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     assert!((1..=30).contains(&first_kept), "{missed}");
     assert_eq!(missed["new_records"], 40 - first_kept);
 
-    assert_eq!(backup(&trimmed, &node.rpc)["next_offset"], 40);
+    let first = backup(&trimmed, &node.rpc);
+    assert_eq!((&first["next_offset"], &first["new_records"]), (&json!(40), &json!(40 - first_kept)));
+    let in_the_gap = refused(&["restore", &empty, &scratch.path("never"), "--until-offset", "1"]);
+    assert!(in_the_gap.contains(&format!("it lacks the records 0..{first_kept}")), "{in_the_gap}");
     for target in [&empty, &trimmed] {
         fs::remove_dir_all(&restored).unwrap();
         must(&["restore", target, &restored], b"");
@@ -232,10 +235,15 @@ fn a_restore_ends_before_an_offset_or_a_time() {
         must(&["restore", &target, &data_dir, flag, value], b"");
         offsets(&start(&data_dir).rpc)
     };
-    assert_eq!(restored("--until-offset", "6", "all"), (2, 6));
-    // The second batch is restored as a whole or not at all, and the trim came after it.
-    assert_eq!(restored("--until-offset", "5", "one"), (0, 3));
-    assert_eq!(restored("--until-offset", "2", "none"), (0, 0));
+    fs::create_dir_all(scratch.path("all/lost+found")).unwrap();
+    assert_eq!(restored("--until-offset", "6", "all"), (0, 6), "the trim came after the last record");
+    assert_eq!(restored("--until-offset", "3", "one"), (0, 3));
+    for (until, why) in
+        [("--until-offset=5", "the records 3..6 are one batch"), ("--until-time=@1", "would have no records")]
+    {
+        let stderr = refused(&["restore", &target, &scratch.path("never"), until]);
+        assert!(stderr.contains(why) && !Path::new(&scratch.path("never")).exists(), "{stderr}");
+    }
     assert_eq!(restored("--until-time", &second, "before"), (0, 3));
     let beyond = refused(&["restore", &target, &scratch.path("never"), "--until-offset", "7"]);
     assert!(beyond.contains("it ends at offset 6"), "{beyond}");
@@ -320,4 +328,31 @@ fn other_nodes_join_the_restored_one() {
     assert_eq!(text(&must(&["consume", "--addr", &second.rpc], b"")), "a\nb\nc\n");
     let servers = text(&must(&["servers", "--addr", &second.rpc], b""));
     assert!(servers.contains("first") && servers.contains("second") && servers.contains(&first.rpc), "{servers}");
+}
+
+#[test]
+fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    for target in ["user@host:/x", "s3:/b", "-"] {
+        let output = seedlog(&["backup", target, "--addr", &node.rpc]).current_dir(&scratch.0).output().unwrap();
+        assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 0), "{output:?}");
+    }
+    let target = scratch.path("backup");
+    backup(&target, &node.rpc);
+    let stderr = text(&run(&["agent", "--data-dir", &target], b"").stderr);
+    assert!(stderr.contains("is a backup and no data directory"), "{stderr}");
+}
+
+#[test]
+fn a_backup_without_a_leader_fails_and_is_not_fresh_but_keeps_what_it_got() {
+    let (cluster, scratch) = (Cluster::start(&[]), Scratch::new());
+    let (target, rpc) = (scratch.path("backup"), cluster.text(0, "rpc_addr"));
+    backup(&target, rpc);
+    let before = verify(&target)["taken_ms"].as_u64().unwrap();
+    must(&["produce", "--addr", rpc], b"a\n");
+    assert_eq!(offsets(rpc), (0, 1));
+    (1..3).for_each(|number| crate::cluster::signal("-KILL", &cluster.pid(number)));
+    assert!(refused(&["backup", &target, "--addr", rpc]).contains("may lack acknowledged records"));
+    let after = verify(&target);
+    assert_eq!((&after["taken_ms"], &after["records"][0]["next_offset"]), (&json!(before), &json!(1)));
 }
