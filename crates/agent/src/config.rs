@@ -188,6 +188,11 @@ const NODE_NAME_MAX: usize = 255;
 const INDEX_ROW_BYTES: u64 = 16;
 
 impl Config {
+    /// The host at which clients and other nodes reach gRPC.
+    pub fn rpc_host(&self) -> String {
+        self.rpc_advertised.clone().unwrap_or_else(|| self.rpc_addr.ip().to_string())
+    }
+
     /// Whether this node begins a cluster if there is none.
     pub(crate) fn may_begin(&self) -> bool {
         self.bootstrap || self.bootstrap_expect.first() == Some(&self.node_name)

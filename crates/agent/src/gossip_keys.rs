@@ -27,7 +27,9 @@ pub async fn follow_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<wa
     drop(seedlog_runtime::spawn(async move {
         loop {
             let read = file.changed().await.map_err(BadKeyFile::from);
-            match read.and_then(|read| parse(&path, &read)) {
+            let keys = read.and_then(|read| parse(&path, &read));
+            file.note_rejection(keys.as_ref().err());
+            match keys {
                 Ok(keys) => {
                     tracing::info!("gossip uses the changed keys");
                     sender.send(keys);

@@ -62,6 +62,7 @@ async fn follow(acl: WeakAcl, files: Files, mut followed: FollowedFiles) {
                 Err(error.into())
             }
         };
+        followed.note_rejection(replaced.as_ref().err());
         match replaced {
             Ok(()) => tracing::info!("the new access control list is in force"),
             Err(error) => tracing::error!(%error, "the new access control list is broken; the old one stays in force"),

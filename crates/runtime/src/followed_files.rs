@@ -2,9 +2,10 @@
 
 use crate::clock;
 use crate::disk::{Disk, OpenMode};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How often the files are read. The contents are compared, so it does not matter how a file is replaced: Kubernetes
@@ -13,6 +14,13 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A change counts when the files have had the same contents for this long. Otherwise a half-written file would count.
 const SETTLED: Duration = Duration::from_millis(100);
 const FILE_BYTES_MAX: u64 = 1 << 20;
+
+static REJECTED: Mutex<BTreeMap<Arc<[PathBuf]>, String>> = Mutex::new(BTreeMap::new());
+
+/// Why this process does not use the current contents of some followed files. Each reason names its file.
+pub fn rejected() -> Vec<String> {
+    REJECTED.lock().expect("no holder panics").values().cloned().collect()
+}
 
 /// Files that are read together, and again after each change.
 pub struct FollowedFiles {
@@ -62,6 +70,15 @@ impl FollowedFiles {
                 read = again;
             }
         }
+    }
+
+    /// Notes for [`rejected`] why the newest contents are not used; `None` if they are.
+    pub fn note_rejection(&self, why: Option<impl ToString>) {
+        let mut rejected = REJECTED.lock().expect("no holder panics");
+        match why {
+            Some(why) => rejected.insert(self.paths.clone(), why.to_string()),
+            None => rejected.remove(&self.paths),
+        };
     }
 
     async fn read(&self) -> Contents {

@@ -4,11 +4,13 @@ use super::args::Flags;
 use super::error::BadSetting;
 use super::layers::{Layers, Set};
 use super::source::Source;
+use crate::moment;
 use seedlog_agent::{Config, follow_gossip_keys};
 use seedlog_auth::{Acl, Action, Files, Identity};
+use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use seedlog_runtime::rpc::Dialer;
-use seedlog_runtime::tls::{Accepts, ClientFiles, ClientTls, ServerFiles, ServerTls, TlsFiles};
+use seedlog_runtime::tls::{Accepts, ClientFiles, ClientTls, ServerFiles, ServerTls, TlsFiles, certificate_state};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -104,8 +106,14 @@ impl Security {
         }
         let Some(Certificates { server, to_peers }) = self.certificates()? else { return Ok(()) };
         let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
-        config.tls = Some(ServerTls::open(disk.clone(), server, subject_of).await?);
+        config.tls = Some(ServerTls::open(disk.clone(), server, config.rpc_host(), subject_of).await?);
         let to_peers = ClientTls::load(own)?;
+        for (name, seconds) in certificate_state().expiries {
+            let expires_ms = seconds.saturating_mul(1000);
+            if expires_ms < clock::wall_ms() as i64 {
+                tracing::error!("the {name} certificate expired at {}: renew it", moment::shown(expires_ms));
+            }
+        }
         if let [_, _, _, Some(model), Some(policy), _] = &self.files {
             let acl = Acl::open(disk, Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
             config.dialer = Dialer::with_tls(to_peers.only_to(only_nodes(acl.clone())));

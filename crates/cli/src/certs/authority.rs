@@ -33,6 +33,31 @@ pub struct Subject {
     pub spiffe: Option<SpiffeId>,
 }
 
+/// Whom an existing certificate is for, and how long it was valid in all. A renewal keeps both.
+pub struct Issued {
+    pub subject: Subject,
+    pub valid_for: Age,
+}
+
+impl Issued {
+    /// Reads `NAME.pem` in `dir`. `None` if there is no such certificate.
+    pub fn read(dir: &Path, name: &str) -> Option<Issued> {
+        let pem = parse_x509_pem(files::read(&paths(dir, name).0).ok()?.as_bytes()).ok()?.1;
+        let parsed = pem.parse_x509().ok()?;
+        let common = parsed.subject().iter_common_name().find_map(|name| name.as_str().ok());
+        let names = parsed.subject_alternative_name().ok()?;
+        let names = || names.iter().flat_map(|names| &names.value.general_names).map(super::show::name);
+        let subject = Subject {
+            name: CommonName(common.unwrap_or(name).to_owned()),
+            hosts: names().filter_map(|name| name.parse().ok()).collect(),
+            spiffe: names().find_map(|name| name.parse().ok()),
+        };
+        let seconds = parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp();
+        let ms = u64::try_from(seconds).ok()? * 1000;
+        Some(Issued { subject, valid_for: Age(if ms > CLOCK_MS_BEHIND_MAX { ms - CLOCK_MS_BEHIND_MAX } else { ms }) })
+    }
+}
+
 impl Authority {
     /// Creates an authority, and its files for `dir`.
     pub fn create(dir: &Path) -> Result<(Authority, [New; 2]), Failure> {
@@ -68,6 +93,12 @@ impl Authority {
 
     /// Creates a key and a certificate, as the files `NAME.pem` and `NAME-key.pem` in `dir`.
     pub fn issue(&self, dir: &Path, file: &str, subject: &Subject, valid_for: Age) -> Result<[New; 2], Failure> {
+        // Some file systems ignore the case.
+        if file.eq_ignore_ascii_case(CA) || file.to_ascii_lowercase().ends_with("-key") {
+            return Err(Failure::usage(format!(
+                "{file}.pem is the name of the authority or of a key: choose another name"
+            )));
+        }
         if clock::wall_ms().saturating_add(valid_for.0) > self.expires_ms {
             let expires = shown(self.expires_ms as i64);
             return Err(Failure::usage(format!("--valid-for {valid_for}: the authority itself expires at {expires}")));

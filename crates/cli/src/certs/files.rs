@@ -31,7 +31,7 @@ impl New {
 /// Writes all files or, if one of them exists and `force` is not set, none.
 pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
     for New { path, .. } in files {
-        if !force && path.symlink_metadata().is_ok() {
+        if !force && is_there(path) {
             return Err(exists(path));
         }
     }
@@ -56,6 +56,10 @@ fn temporary(file: &New) -> io::Result<NamedTempFile> {
     temporary.write_all(file.text.as_bytes())?;
     temporary.as_file().sync_all()?;
     Ok(temporary)
+}
+
+pub fn is_there(path: &Path) -> bool {
+    path.symlink_metadata().is_ok()
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {

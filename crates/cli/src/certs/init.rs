@@ -1,6 +1,6 @@
 //! `seedlog certs init DIR`.
 
-use super::authority::{Authority, Subject};
+use super::authority::{Authority, Issued, Subject};
 use super::files::{self, New};
 use super::names::{CommonName, Host};
 use crate::failure::Failure;
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 pub const SERVER: &str = "server";
 
 /// A year.
-const VALID_FOR_MS: u64 = 365 * 24 * 3600 * 1000;
+pub const VALID_FOR_MS: u64 = 365 * 24 * 3600 * 1000;
 
 const POLICY: &str = "\
 # subject, log (* for every log), action: produce, consume, admin or peer (to take part as a node)
@@ -52,7 +52,8 @@ pub struct Init {
     #[arg(long, default_value = "365d", value_name = "DURATION")]
     pub valid_for: Age,
 
-    /// Replace existing files. Certificates of the old authority are then worthless
+    /// Replace the authority and its three certificates, which keep their names. Other certificates of the old
+    /// authority are then worthless. The gossip key, the model and the policy stay
     #[arg(long)]
     pub force: bool,
 }
@@ -81,12 +82,20 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
         ("root-client", subject("root", Vec::new())),
         ("nobody-client", subject("nobody", Vec::new())),
     ] {
+        let subject = match Issued::read(dir, file) {
+            Some(old) if host.is_empty() => old.subject,
+            Some(old) => Subject { hosts: subject.hosts, ..old.subject },
+            None => subject,
+        };
         written.extend(authority.issue(dir, file, &subject, *valid_for)?);
     }
     let gossip_key = GossipKeys::line(seedlog_runtime::rng("gossip key").random());
-    written.push(New::secret(dir.join("gossip.key"), gossip_key + "\n"));
-    written.push(New::open(dir.join("model.conf"), seedlog_auth::MODEL.to_owned()));
-    written.push(New::open(dir.join("policy.csv"), POLICY.to_owned()));
+    let others = [
+        New::secret(dir.join("gossip.key"), gossip_key + "\n"),
+        New::open(dir.join("model.conf"), seedlog_auth::MODEL.to_owned()),
+        New::open(dir.join("policy.csv"), POLICY.to_owned()),
+    ];
+    written.extend(others.into_iter().filter(|file| !files::is_there(&file.path)));
     files::create_dir(dir)?;
     files::write(&written, *force)?;
     Ok(written.into_iter().map(|file| file.path).collect())

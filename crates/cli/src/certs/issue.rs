@@ -1,8 +1,8 @@
 //! `seedlog certs issue DIR NAME`.
 
-use super::authority::{Authority, Subject};
+use super::authority::{Authority, Issued, Subject};
 use super::files;
-use super::init::SERVER;
+use super::init::{SERVER, VALID_FOR_MS};
 use super::names::{CommonName, Host, SpiffeId};
 use crate::failure::Failure;
 use crate::moment::Age;
@@ -41,11 +41,11 @@ pub struct Issue {
     #[arg(long, value_name = "URI")]
     pub spiffe_id: Option<SpiffeId>,
 
-    /// How long the certificate is valid
-    #[arg(long, default_value = "365d", value_name = "DURATION")]
-    pub valid_for: Age,
+    /// How long the certificate is valid [default: 365d]
+    #[arg(long, value_name = "DURATION")]
+    pub valid_for: Option<Age>,
 
-    /// Replace existing files
+    /// Renew an existing certificate. It keeps its hosts, names and duration, unless a flag gives others
     #[arg(long)]
     pub force: bool,
 }
@@ -55,6 +55,15 @@ pub fn run(args: Issue, format: Output) -> Result<ExitCode, Failure> {
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is no name for a file in {}", dir.display())));
     }
+    let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name) {
+        None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
+        Some(Issued { subject: old, valid_for: before }) => (
+            if host.is_empty() { old.hosts } else { host },
+            cn.or(Some(old.name)),
+            spiffe_id.or(old.spiffe),
+            valid_for.unwrap_or(before),
+        ),
+    };
     let default = if host.is_empty() { &name } else { SERVER };
     let cn = match cn {
         Some(cn) => cn,

@@ -83,7 +83,7 @@ fn certificate(path: &Path, pem: &Pem) -> Result<Shown, String> {
     })
 }
 
-fn name(name: &GeneralName<'_>) -> String {
+pub fn name(name: &GeneralName<'_>) -> String {
     let ip = |bytes: &[u8]| {
         let ip =
             <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));

@@ -6,9 +6,10 @@ use crate::agent::security::{Certificates, Security};
 use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
-use seedlog_agent::{Config, Program};
-use seedlog_client::{Finding, Setting};
+use seedlog_agent::{Config, Program, finding};
+use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::{Disk as _, RealDisk, file_bytes_max};
+use seedlog_runtime::followed_files;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -45,12 +46,11 @@ impl Node {
                 Size(segment)
             )));
         }
-        let host = config.rpc_advertised.clone().unwrap_or_else(|| config.rpc_addr.ip().to_string());
         Ok(Node {
             data_dir: config.data_dir.clone(),
             reserve_bytes: config.reserve_bytes,
             certificates: security.map(Security::certificates).transpose()?.flatten(),
-            host,
+            host: config.rpc_host(),
             is_open: !config.rpc_addr.ip().to_canonical().is_loopback(),
         })
     }
@@ -93,6 +93,10 @@ impl Program for Running {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        self.node.findings(Some(&self.history))
+        let rejected = followed_files::rejected().into_iter().map(|why| {
+            let what = format!("the node rejects a changed file, and uses its earlier content: {why}");
+            finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
+        });
+        self.node.findings(Some(&self.history)).into_iter().chain(rejected).collect()
     }
 }

@@ -175,3 +175,29 @@ fn each_error_names_the_file_or_the_value() {
     assert_eq!(run(&["certs"], b"").status.code(), Some(2));
     assert!(text(&must(&["certs", "--help"], b"")).contains("Examples:"));
 }
+
+#[test]
+fn a_renewal_keeps_what_it_does_not_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    must_certs(dir, &["init", ".", "--host", "log.example.org"]);
+    must_certs(dir, &["issue", ".", "web", "--spiffe-id", "spiffe://example.org/web", "--valid-for", "2d"]);
+    std::fs::write(dir.join("policy.csv"), "p, web, *, consume\n").unwrap();
+    let names = ["server", "root-client", "web"];
+    let shown = |name| shown(dir, &format!("{name}.pem"));
+    let subjects = || names.map(shown).map(|one| ["subject", "names", "identity"].map(|field| one[field].clone()));
+    let (before, subjects_before) = (files(dir), subjects());
+    for name in ["ca", "CA", "ca-key", "server-key"] {
+        refused(dir, &["issue", ".", name, "--force"], 2, &["the name of the authority or of a key"]);
+    }
+    assert!(files(dir) == before);
+
+    names.iter().for_each(|name| drop(must_certs(dir, &["issue", ".", name, "--force"])));
+    assert_eq!(subjects(), subjects_before);
+    assert!(shown("web")["expires"].as_str() < shown("server")["expires"].as_str());
+    must_certs(dir, &["init", ".", "--force"]);
+    assert_eq!(subjects(), subjects_before);
+    for name in ["policy.csv", "gossip.key"] {
+        assert_eq!(files(dir)[name], before[name], "{name}");
+    }
+}

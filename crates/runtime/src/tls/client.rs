@@ -72,7 +72,10 @@ impl ClientTls {
         let mut current = self.current.lock().expect("no holder panics");
         let changed = contents.and_then(|contents| match contents == current.0 {
             true => Ok(None),
-            false => self.files.config(&contents).map(|config| Some((contents, config))),
+            false => {
+                self.may_replace(&current.0, &contents)?;
+                self.files.config(&contents).map(|config| Some((contents, config)))
+            }
         });
         match changed {
             Ok(None) => {}
@@ -88,7 +91,23 @@ impl ClientTls {
     /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not say
     /// when it expired.
     fn own_fault(&self) -> Option<CertificateError> {
-        let (own, contents) = (self.files.own.as_ref()?, self.current.lock().expect("no holder panics").0.clone());
+        self.fault_in(&self.current.lock().expect("no holder panics").0)
+    }
+
+    /// Refuses a new certificate of a node that its peers would refuse, while they accept the old one. Only a node
+    /// knows which CA its servers trust: its own.
+    fn may_replace(&self, old: &Contents, new: &Contents) -> Result<(), BadTlsFile> {
+        match (&self.files.own, self.fault_in(old), self.fault_in(new)) {
+            (Some(own), None, Some(fault)) if self.accepts.is_some() && old[1] != new[1] => {
+                let why = format!("the certificate {}", super::explain::of_certificate(&fault, "clients"));
+                Err(BadTlsFile::Unusable { path: own.cert.clone(), why })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn fault_in(&self, contents: &Contents) -> Option<CertificateError> {
+        let own = self.files.own.as_ref()?;
         let chain = own.pair(&contents[1], &contents[2]).ok()?.chain;
         own_fault(&chain, files::roots(&self.files.ca, &contents[0]).ok()?)
     }

@@ -3,7 +3,7 @@
 use super::explain::{of_certificate, own_fault};
 use super::files::{self, BadTlsFile, Pair, TlsFiles, provider};
 use rustls::client::WebPkiServerVerifier;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{Error, RootCertStore};
 use std::path::Path;
 use std::sync::Arc;
@@ -16,23 +16,7 @@ impl TlsFiles {
     /// If a file cannot be used.
     pub fn fault_as_server(&self, ca: &Path, host: &str) -> Result<Option<String>, BadTlsFile> {
         let (pair, roots) = self.read_with(ca)?;
-        let unusable = |why: String| BadTlsFile::Unusable { path: ca.to_owned(), why };
-        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
-        let verifier = verifier.map_err(|error| unusable(error.to_string()))?;
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| unusable(error.to_string()))?;
-        let Some((own, between)) = pair.chain.split_first() else { return Ok(None) };
-        match rustls::client::danger::ServerCertVerifier::verify_server_cert(
-            &*verifier,
-            own,
-            between,
-            &name,
-            &[],
-            UnixTime::now(),
-        ) {
-            Err(Error::InvalidCertificate(fault)) => Ok(Some(of_certificate(&fault, host))),
-            Err(error) => Ok(Some(error.to_string())),
-            Ok(_) => Ok(None),
-        }
+        server_fault(&pair.chain, roots, ca, host)
     }
 
     /// Why a server that trusts `ca` would refuse a client that shows this certificate. The text continues "the
@@ -48,5 +32,31 @@ impl TlsFiles {
     fn read_with(&self, ca: &Path) -> Result<(Pair, RootCertStore), BadTlsFile> {
         let contents = files::read(&[&self.cert, &self.key, ca])?;
         Ok((self.pair(&contents[0], &contents[1])?, files::roots(ca, &contents[2])?))
+    }
+}
+
+/// As [`TlsFiles::fault_as_server`], for certificates in memory. `roots` is the content of the file `ca`.
+pub(super) fn server_fault(
+    chain: &[CertificateDer<'_>],
+    roots: RootCertStore,
+    ca: &Path,
+    host: &str,
+) -> Result<Option<String>, BadTlsFile> {
+    let unusable = |why: String| BadTlsFile::Unusable { path: ca.to_owned(), why };
+    let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
+    let verifier = verifier.map_err(|error| unusable(error.to_string()))?;
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| unusable(error.to_string()))?;
+    let Some((own, between)) = chain.split_first() else { return Ok(None) };
+    match rustls::client::danger::ServerCertVerifier::verify_server_cert(
+        &*verifier,
+        own,
+        between,
+        &name,
+        &[],
+        UnixTime::now(),
+    ) {
+        Err(Error::InvalidCertificate(fault)) => Ok(Some(of_certificate(&fault, host))),
+        Err(error) => Ok(Some(error.to_string())),
+        Ok(_) => Ok(None),
     }
 }

@@ -1,19 +1,25 @@
 //! The server's side: which certificate it shows, and which clients it accepts.
 
 use super::expiry;
+use super::faults::server_fault;
 use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
+use crate::clock;
 use crate::disk::Disk;
 use crate::followed_files::FollowedFiles;
 use crate::rpc::Identity;
-use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::{RootCertStore, ServerConfig};
 use std::path::PathBuf;
 use std::sync::{Arc, RwLock, Weak};
+use std::time::Duration;
 
 /// HTTP/2 for gRPC, and HTTP/1.1 for programs that know nothing else.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
+
+/// How often the server checks a rejected certificate again: it may not have been valid yet.
+const CHECK_AGAIN: Duration = Duration::from_secs(5);
 
 /// What a server shows, and which CAs it trusts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,22 +45,30 @@ pub struct ServerTls {
 #[derive(Debug)]
 pub(super) struct Current {
     config: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
+    peer_roots: RootCertStore,
     clients: Arc<dyn ClientCertVerifier>,
     peers: Arc<dyn ClientCertVerifier>,
 }
 
 impl ServerTls {
     /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
-    /// use the new content. If it is broken, they use the old one, and an error is logged.
+    /// use the new content. If it is broken, or if callers at `host` accept the old certificate and would refuse the
+    /// new one, they use the old content, and an error is logged.
     ///
     /// # Errors
     /// If a file cannot be used.
-    pub async fn open(disk: Arc<dyn Disk>, files: ServerFiles, name_of: NameOf) -> Result<Arc<ServerTls>, BadTlsFile> {
+    pub async fn open(
+        disk: Arc<dyn Disk>,
+        files: ServerFiles,
+        host: String,
+        name_of: NameOf,
+    ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca } = files.clone();
         let (followed, read) = FollowedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
-        let current = RwLock::new(Arc::new(Current::new(&files, &read)?));
+        let current = RwLock::new(Arc::new(Current::new(&files, &read, |_| Ok(()))?));
         let tls = Arc::new(ServerTls { files, name_of, current });
-        drop(crate::spawn(follow(Arc::downgrade(&tls), followed)));
+        drop(crate::spawn(follow(Arc::downgrade(&tls), followed, host)));
         Ok(tls)
     }
 
@@ -75,26 +89,53 @@ impl ServerTls {
     }
 }
 
-async fn follow(tls: Weak<ServerTls>, mut followed: FollowedFiles) {
+async fn follow(tls: Weak<ServerTls>, mut followed: FollowedFiles, host: String) {
+    let mut rejected = None;
     loop {
-        let read = followed.changed().await;
+        let (read, is_new) = match rejected.take() {
+            None => (followed.changed().await, true),
+            Some(read) => {
+                clock::timeout(CHECK_AGAIN, followed.changed()).await.map_or((read, false), |new| (new, true))
+            }
+        };
         let Some(tls) = tls.upgrade() else { return };
-        let next = read.map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read));
+        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &host);
+        let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
+        followed.note_rejection(next.as_ref().err());
         match next {
             Ok(next) => {
                 *tls.current.write().expect("no holder panics") = Arc::new(next);
                 tracing::info!("new connections use the changed certificates");
             }
             Err(error) => {
-                expiry::count_rejected();
-                tracing::error!("new connections use the certificates from before: {error}");
+                rejected = Some(read);
+                if is_new {
+                    expiry::count_rejected();
+                    tracing::error!("new connections use the certificates from before: {error}");
+                }
             }
         }
     }
 }
 
 impl Current {
-    fn new(files: &ServerFiles, read: &[Vec<u8>]) -> Result<Current, BadTlsFile> {
+    /// Refuses a new certificate that would lock out callers who accept the `old` one.
+    fn may_replace(&self, old: &Current, files: &ServerFiles, host: &str) -> Result<(), BadTlsFile> {
+        let fault = |of: &Current| server_fault(&of.chain, of.peer_roots.clone(), &files.peer_ca, host);
+        match (fault(old), fault(self)) {
+            (Ok(None), Ok(Some(fault))) if self.chain != old.chain => {
+                Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why: format!("the certificate {fault}") })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The metrics show the certificates only if `check` accepts them.
+    fn new(
+        files: &ServerFiles,
+        read: &[Vec<u8>],
+        check: impl FnOnce(&Current) -> Result<(), BadTlsFile>,
+    ) -> Result<Current, BadTlsFile> {
         let [cert, key, client_ca, peer_ca] = read else { unreachable!("four files were read") };
         let pair = files.own.pair(cert, key)?;
         let (clients, peers) = (files::roots(&files.client_ca, client_ca)?, files::roots(&files.peer_ca, peer_ca)?);
@@ -111,11 +152,14 @@ impl Current {
         let config = builder.with_single_cert(pair.chain.clone(), pair.key);
         let mut config = config.map_err(|error| files.own.unusable(&error))?;
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+        let peer_roots = peers.clone();
         let (clients, peers) = (verifier(clients, &files.client_ca)?, verifier(peers, &files.peer_ca)?);
-        expiry::note("server", &pair.chain);
+        let current = Current { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
+        check(&current)?;
+        expiry::note("server", &current.chain);
         expiry::note("server_ca", &certificates(&files.client_ca, client_ca)?);
         expiry::note("peer_ca", &certificates(&files.peer_ca, peer_ca)?);
-        Ok(Current { config: Arc::new(config), clients, peers })
+        Ok(current)
     }
 
     pub(super) fn config(&self) -> Arc<ServerConfig> {

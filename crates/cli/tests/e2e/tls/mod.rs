@@ -7,6 +7,7 @@ mod memory;
 mod noise;
 mod raw;
 mod refusals;
+mod rejected;
 mod requests;
 mod rotation;
 mod scenarios;

@@ -1,0 +1,43 @@
+//! A node goes on with its earlier files if the changed ones are unfit, and says so.
+
+use super::{Certs, Secured};
+use crate::cluster::within;
+use crate::node::{SOON, run, text};
+
+#[test]
+fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() {
+    let Secured { node, certs, .. } = &Secured::start(|_| {});
+    let client = [certs.trust(), certs.show("root-client")].concat();
+    let args: Vec<&str> =
+        ["doctor", "--addr", &node.rpc].into_iter().chain(client.iter().map(|flag| &**flag)).collect();
+    // Each run of the doctor opens a new connection.
+    let rejects = |wanted: &[&str]| {
+        within(SOON, || {
+            let report = text(&run(&args, b"").stdout);
+            let lines: Vec<_> = report.lines().filter(|line| line.contains("rejects a changed file")).collect();
+            let is_named = |file: &&str| lines.iter().any(|line| line.contains(file));
+            (lines.len() == wanted.len() && wanted.iter().all(is_named)).then_some(())
+        })
+    };
+    for ending in [".pem", "-key.pem"] {
+        std::fs::copy(certs.file(&format!("root-client{ending}")), certs.file(&format!("server{ending}"))).unwrap();
+    }
+    std::fs::write(certs.file("policy.csv"), "p, root\n").unwrap();
+    std::fs::write(certs.file("gossip.key"), "no key\n").unwrap();
+    rejects(&["server.pem", "policy.csv", "gossip.key"]);
+    certs.allow(&[("root", "admin")]);
+    certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
+    rejects(&["gossip.key"]);
+    certs.issue("server", &["--host", "elsewhere.example.org"]);
+    rejects(&["server.pem", "gossip.key"]);
+}
+
+#[test]
+fn a_certificate_that_is_expired_at_the_start_is_logged() {
+    let Secured { node, .. } = &Secured::start(|certs: &Certs| {
+        certs.issue("server", &["--valid-for", "1s"]);
+        let shown = || text(&run(&["certs", "show", certs.file("server.pem").to_str().unwrap()], b"").stdout);
+        within(SOON, || shown().contains("EXPIRED").then_some(()));
+    });
+    within(SOON, || node.stderr().contains("the server certificate expired at").then_some(()));
+}
