@@ -69,6 +69,9 @@ def check_objects(objects: list[dict]) -> list[str]:
             problems.append(f"{name}: {why}")
         if found["kind"] == "Service" and len(found["metadata"]["name"]) > 63:
             problems.append(f"{name}: the name is too long")
+        for container in found.get("spec", {}).get("template", {}).get("spec", {}).get("containers", []):
+            if container["name"] == "metacontroller" and "command" not in container:
+                problems.append(f"{name}: the image has no entry point, so the container needs a command")
     names = [(found["apiVersion"], found["kind"], found["metadata"]["name"]) for found in objects]
     return problems + [f"twice: {name}" for name in sorted(set(names)) if names.count(name) > 1]
 

@@ -12,6 +12,10 @@ pub use error::ApiError;
 /// The metadata key with which a follower names the leader in its answers: `ID@HOST:PORT`.
 pub const LEADER: &str = "seedlog-leader";
 
+/// The binary metadata of an answer to `GetServers` for a caller without rights: why the server refuses all other
+/// calls.
+pub const REFUSAL: &str = "seedlog-refusal-bin";
+
 pub use record::{record_bytes, stored, with_position};
 
 /// The package `log.v1`: its messages, [`v1::log_client::LogClient`], [`v1::log_server::Log`], and the same of `admin`.

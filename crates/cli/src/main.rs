@@ -12,6 +12,7 @@ mod consume;
 mod debug_bundle;
 mod dev;
 mod doctor;
+mod escapes;
 mod failure;
 mod host_names;
 mod host_port;

@@ -256,8 +256,13 @@ impl Client {
         let mut log = self.log.clone();
         let request = wire(GetServersRequest {})?;
         let deadline = self.options.response_timeout;
-        let answer = within(deadline, log.get_servers(self.timed(request, deadline))).await?;
-        Ok(wire(answer)?)
+        let answer = async {
+            let answer = log.get_servers(self.timed(request, deadline)).await?;
+            let Some(refusal) = answer.metadata().get_bin(seedlog_api::REFUSAL) else { return Ok(answer) };
+            let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
+            Err(seedlog_api::ApiError::PermissionDenied { what }.into())
+        };
+        Ok(wire(within(deadline, answer).await?)?)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::clock;
 use crate::disk::{Disk, OpenMode};
+use crate::text::without_bom;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -97,7 +98,7 @@ fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, Unreadable> {
         }
         let mut bytes = vec![0; len as usize];
         file.read_exact_at(&mut bytes, 0)?;
-        Ok(bytes)
+        Ok(without_bom(&bytes).to_vec())
     };
     read().map_err(|error: io::Error| unreadable(cause(&error)))
 }

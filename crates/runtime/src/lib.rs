@@ -26,6 +26,7 @@ mod select;
 #[cfg(madsim)]
 pub mod sim;
 mod spawn;
+pub mod text;
 #[cfg_attr(madsim, path = "tls/absent.rs")]
 pub mod tls;
 pub mod udp;

@@ -50,13 +50,15 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 
 /// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
 /// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing with
-/// the log cannot make the node read large requests.
+/// the log cannot make the node read records.
 pub fn guard(acl: Acl) -> Guard {
-    Arc::new(move |service, caller| {
+    Arc::new(move |path, caller| {
+        let service = path.split('/').nth(1).unwrap_or_default();
         if service != seedlog_raft::PEER_SERVICE {
             let client =
                 caller.identity.as_ref().filter(|identity| identity.is_client && service.starts_with("log.v1."));
-            let Some(client) = client else { return Ok(()) };
+            // `GetServers` has its own answer for a caller without rights.
+            let Some(client) = client.filter(|_| path != "/log.v1.Log/GetServers") else { return Ok(()) };
             let allowed = acl.check(&Identity::new(&client.subject), &ANY, "", shown(caller.address));
             return allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() }.into());
         }

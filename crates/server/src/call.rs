@@ -13,6 +13,7 @@ use seedlog_runtime::clock::{self, Instant};
 #[cfg(feature = "http")]
 use seedlog_runtime::histogram::Distribution;
 use seedlog_runtime::histogram::Histogram;
+use seedlog_runtime::rpc::Caller;
 use seedlog_trace::{self as trace, Context, Kind, TRACEPARENT, TRACESTATE, Tracer};
 use std::array;
 use std::borrow::Cow;
@@ -22,6 +23,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{self, Poll};
 use tonic::Code;
+
+/// The target of the request log, which has a line for each call. `--log info,requests=debug` switches it on.
+const REQUESTS: &str = "requests";
 
 /// The names of the gRPC codes, by number.
 const CODES: [&str; 17] = [
@@ -44,7 +48,6 @@ const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-#[cfg(feature = "http")]
 pub fn code_name(code: Code) -> &'static str {
     CODES[code as usize]
 }
@@ -168,17 +171,31 @@ pub struct Call {
     /// `None` if the node does not trace.
     trace: Option<Arc<trace::Call>>,
     waits: bool,
+    /// The caller and the trace id, if the request log is on.
+    logged: Option<Box<(Caller, Option<u128>)>>,
 }
 
 impl Call {
     /// `header` gives the headers of W3C Trace Context that came with the request.
     pub fn begin<'a>(service: &Service, method: Method, header: impl Fn(&'static str) -> Option<&'a str>) -> Call {
         let (calls, began) = (service.calls().clone(), clock::now());
-        let parent = header(TRACEPARENT).filter(|_| calls.tracer.is_on());
+        let is_logged = tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG);
+        let parent = header(TRACEPARENT).filter(|_| calls.tracer.is_on() || is_logged);
         let parent = parent.and_then(|parent| Context::parse(parent, header(TRACESTATE).unwrap_or_default()));
+        let given_id = parent.as_ref().map(|parent| parent.trace_id);
         let trace = calls.tracer.begin(parent, began).map(Arc::new);
-        let mut call =
-            Call { calls, method, began, code: Code::Cancelled, reason: "CANCELLED".into(), trace, waits: false };
+        let trace_id = trace.as_ref().map(|call| call.context.trace_id).or(given_id);
+        let logged = is_logged.then(|| Box::new((service.caller().clone(), trace_id)));
+        let mut call = Call {
+            calls,
+            method,
+            began,
+            code: Code::Cancelled,
+            reason: "CANCELLED".into(),
+            trace,
+            waits: false,
+            logged,
+        };
         if method.is_endless() {
             call.waits();
         }
@@ -226,6 +243,18 @@ impl Drop for Call {
         if !self.waits {
             let trace_id = kept.as_ref().map(|kept| kept.call.context.trace_id);
             finished.durations.took_in(ended - self.began, trace_id);
+        }
+        if let Some((caller, trace_id)) = self.logged.as_deref() {
+            tracing::debug!(
+                target: REQUESTS,
+                method = METHODS[self.method as usize].1,
+                caller = caller.identity.as_ref().map(|identity| identity.subject.as_str()),
+                address = caller.address.map(tracing::field::display),
+                code = code_name(self.code),
+                duration_us = (ended - self.began).as_micros() as u64,
+                trace_id = trace_id.map(|id| format!("{id:032x}")),
+                "a call has ended"
+            );
         }
         if let Some(kept) = kept {
             let error = (self.code != Code::Ok).then(|| self.reason.to_string());

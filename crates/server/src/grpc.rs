@@ -26,6 +26,7 @@ use seedlog_runtime::rpc::{Services, is_undecodable, wire, wire_stream};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
@@ -156,9 +157,14 @@ impl Log for Grpc {
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {
-        let (_, answer) =
+        let (service, answer) =
             self.answer(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
-        Ok(Response::new(wire(answer?)?))
+        let Err(ApiError::PermissionDenied { what }) = answer else { return Ok(Response::new(wire(answer?)?)) };
+        // After an error, the book's resolver has no address, and its client waits for ever. With this answer, the
+        // client makes its call and gets the refusal.
+        let mut answer = Response::new(wire(service.only_this_server())?);
+        answer.metadata_mut().insert_bin(seedlog_api::REFUSAL, MetadataValue::from_bytes(what.as_bytes()));
+        Ok(answer)
     }
 }
 

@@ -53,6 +53,18 @@ impl Service {
         }
         Ok(GetServersResponse { servers, non_members })
     }
+
+    /// A list that tells nothing about the cluster: it names this server's address as that of the leader.
+    pub(crate) fn only_this_server(&self) -> GetServersResponse {
+        let status = self.node().status();
+        let own = status.members.iter().find(|member| member.node_id == status.node_id);
+        let outside = self.addrs_outside().and_then(|addrs| addrs.of(&own?.name));
+        let rpc_addr = outside.unwrap_or_else(|| self.rpc_addr().to_owned());
+        GetServersResponse {
+            servers: vec![Server { rpc_addr, is_leader: true, ..Server::default() }],
+            non_members: Vec::new(),
+        }
+    }
 }
 
 /// A server's id in the API: 16 hex digits.

@@ -22,6 +22,8 @@ spec:
       containers:
         - name: metacontroller
           image: {{ .Values.metacontroller.image }}
+          # The image has no entry point.
+          command: [/usr/bin/metacontroller]
           args: [--discovery-interval=20s, --health-probe-bind-address=:8081]
           {{- include "metacontroller.container" . | nindent 10 }}
           ports:

@@ -78,7 +78,10 @@ async fn try_to(call: &str, at: &str) -> Result<(), Status> {
         }
         "Consume" => log.consume(consume).await.map(drop),
         "ConsumeStream" => first(log.consume_stream(consume).await?.into_inner()).await,
-        "GetServers" => log.get_servers(GetServersRequest {}).await.map(drop),
+        "GetServers" => match &log.get_servers(GetServersRequest {}).await?.into_inner().servers[..] {
+            [only] if only.id.is_empty() && only.term == 0 => Err(Status::permission_denied("only the own address")),
+            _ => Ok(()),
+        },
         "Describe" => admin.describe(DescribeRequest::default()).await.map(drop),
         "Trim" => admin.trim(TrimRequest { first_offset: 1, ..TrimRequest::default() }).await.map(drop),
         "SetRetention" => admin.set_retention(SetRetentionRequest::default()).await.map(drop),

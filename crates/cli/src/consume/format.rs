@@ -1,5 +1,6 @@
 //! `--format`: the letters are those of kcat.
 
+use crate::escapes::escaped;
 use seedlog_client::Record;
 use std::io::{self, Write};
 use std::str::FromStr;
@@ -38,16 +39,12 @@ impl FromStr for Format {
                     Some(b'%') => Part::Byte(b'%'),
                     _ => return Err("after % comes one of o, T, k, K, s, S, h and %".to_owned()),
                 },
-                b'\\' => Part::Byte(match bytes.next() {
-                    Some(b'n') => b'\n',
-                    Some(b't') => b'\t',
-                    Some(b'r') => b'\r',
-                    Some(b'0') => 0,
-                    Some(b'\\') => b'\\',
-                    _ => return Err("after \\ comes one of n, t, r, 0 and \\".to_owned()),
-                }),
+                b'\\' => Part::Byte(bytes.next().and_then(escaped).ok_or("after \\ comes one of n, t, r, 0 and \\")?),
                 byte => Part::Byte(byte),
             });
+        }
+        if parts.iter().all(|part| matches!(part, Part::Byte(_))) {
+            return Err("it prints no part of a record; an example: '%o %s\\n'. For JSON, use --json".to_owned());
         }
         Ok(Format(parts))
     }
@@ -94,7 +91,7 @@ mod tests {
         };
         assert_eq!(written("%o %T %k %s\\n"), "7 9 k hello\n");
         assert_eq!(written("%K/%S\\t%h 100%%\\\\"), "1/5\ta=1,b= 100%\\");
-        for bad in ["%x", "%", "\\x", "\\"] {
+        for bad in ["json", "%x", "%", "\\x", "\\"] {
             assert!(bad.parse::<Format>().is_err(), "{bad}");
         }
     }

@@ -9,7 +9,7 @@ use tracing_subscriber::filter::{Directive, ParseError};
 const SILENT: &str = "openraft";
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-/// The crates of a node, and `audit` for refused calls.
+/// The crates of a node. Further targets are `requests` for all calls, and `audit` for refused ones.
 const MODULES: [&str; 9] = [
     "seedlog",
     "seedlog_agent",
@@ -69,7 +69,7 @@ fn directive(given: &str) -> Result<Directive, String> {
     let name = module.split("::").next().unwrap_or_default();
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     if !module.split("::").all(is_name) || (name.starts_with("seedlog") && !MODULES.contains(&name)) {
-        return wrong(format!("{module:?} is no module; the modules are {} and audit", MODULES.join(", ")));
+        return wrong(format!("{module:?} is no module; the modules are {}, requests and audit", MODULES.join(", ")));
     }
     given.parse().map_err(|error| format!("{given:?}: {error}"))
 }

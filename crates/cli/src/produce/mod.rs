@@ -75,7 +75,7 @@ pub struct Produce {
     #[arg(short, long, value_name = "KEY")]
     pub key: Option<String>,
 
-    /// Each line has its own key before the first occurrence of this text
+    /// Each line has its own key before the first occurrence of this text; \t is a tab
     #[arg(short = 'K', long, value_name = "TEXT", conflicts_with_all = ["json", "whole"])]
     pub key_delimiter: Option<String>,
 

@@ -1,10 +1,12 @@
 //! Makes a record of a line: the line is the record's value, or a whole record in JSON.
 
+use crate::escapes;
 use crate::failure::Failure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use seedlog_client::{Header, Record};
+use seedlog_runtime::text::without_bom;
 use serde::Deserialize;
 
 /// What all records of the input have in common.
@@ -13,7 +15,7 @@ pub struct Template {
     /// Each line is a record as `consume --output json` prints it.
     json: bool,
     /// Each line has its key before the first occurrence of this text.
-    key_delimiter: Option<String>,
+    key_delimiter: Option<Vec<u8>>,
     key: Bytes,
     headers: Vec<Header>,
 }
@@ -48,7 +50,7 @@ impl Template {
             }
         };
         let headers = headers.iter().map(header).collect::<Result<_, _>>()?;
-        let key_delimiter = key_delimiter.map(str::to_owned);
+        let key_delimiter = key_delimiter.map(escapes::unescaped);
         Ok(Template { json, key_delimiter, key: Bytes::copy_from_slice(key.unwrap_or_default().as_bytes()), headers })
     }
 
@@ -62,7 +64,7 @@ impl Template {
             return Ok(Record { value, key, headers: self.headers.clone(), ..Record::default() });
         }
         let bad = |why: String| BadRecord { number, why };
-        let given: Given = serde_json::from_slice(input).map_err(|error| bad(error.to_string()))?;
+        let given: Given = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
         // A field is base64, and the field with `_text` in its name is text.
         let decoded = |name: &str, base64: Option<&str>, text: Option<&str>| match (base64, text) {
             (Some(_), Some(_)) => Err(bad(format!("it has {name} and {name}_text: set one of them"))),
@@ -86,7 +88,7 @@ impl Template {
 
     /// The key and the value of a line. `None` if the line has no delimiter.
     fn cut(&self, line: &Bytes) -> Option<(Bytes, Bytes)> {
-        let delimiter = self.key_delimiter.as_deref()?.as_bytes();
+        let delimiter = self.key_delimiter.as_deref()?;
         let at = line.windows(delimiter.len()).position(|part| part == delimiter)?;
         Some((line.slice(..at), line.slice(at + delimiter.len()..)))
     }

@@ -66,7 +66,7 @@ fn an_unknown_path_is_404_and_a_wrong_method_is_405_with_the_valid_ones() {
     assert_eq!(node.curl("GET", "/records", "").status, 404);
     let answer = node.curl("DELETE", "/", "");
     assert_eq!(answer.status, 405);
-    assert!(answer.head.contains("allow: get, post"), "{}", answer.head);
+    assert!(answer.head.contains("allow: get, head, post"), "{}", answer.head);
 }
 
 #[test]

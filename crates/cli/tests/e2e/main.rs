@@ -52,6 +52,7 @@ mod stalled_disk;
 mod surprises;
 mod tail;
 mod tls;
+mod tools;
 mod traces;
 mod v1;
 mod waiting;

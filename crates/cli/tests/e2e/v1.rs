@@ -199,9 +199,9 @@ fn bad_input_is_answered_with_the_mistake_and_its_place() {
     assert_eq!((asked.status, asked.error()["reason"].as_str()), (400, Some("BODY_UNASKED")));
     assert!(node.curl("GET", "/v2/records", "").error()["message"].as_str().unwrap().contains("/v1/records"));
     for (method, path, allow) in [
-        ("DELETE", "/v1/records", "allow: get, post"),
+        ("DELETE", "/v1/records", "allow: get, head, post"),
         ("POST", "/v1/fence", "allow: put"),
-        ("HEAD", "/livez", "allow: get"),
+        ("HEAD", "/v1/trim", "allow: post"),
     ] {
         let answer = node.curl(method, path, "");
         assert!(answer.status == 405 && answer.head.contains(allow), "{answer:?}");

@@ -24,5 +24,5 @@ pub struct Identity {
     pub is_node: bool,
 }
 
-/// Decides whether a caller may use the service of this name. The service itself may check more.
+/// Decides whether a caller may call the method at this path, `/SERVICE/METHOD`. The service itself may check more.
 pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<(), tonic::Status> + Send + Sync>;

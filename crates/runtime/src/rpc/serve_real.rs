@@ -108,7 +108,7 @@ impl Services {
         let name = request.uri().path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
             let nobody = Caller::default();
-            if let Err(refused) = guard(name, request.extensions().get().unwrap_or(&nobody)) {
+            if let Err(refused) = guard(request.uri().path(), request.extensions().get().unwrap_or(&nobody)) {
                 return std::future::ready(Ok(refused.into_http())).boxed();
             }
         }

@@ -87,7 +87,7 @@ impl Services {
         let name = path.path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
             let nobody = Caller::default();
-            if let Err(refused) = guard(name, request.extensions().get().unwrap_or(&nobody)) {
+            if let Err(refused) = guard(path.path(), request.extensions().get().unwrap_or(&nobody)) {
                 return Box::pin(async { Err(refused) });
             }
         }

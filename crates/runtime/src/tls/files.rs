@@ -1,6 +1,7 @@
 //! Reads certificates and keys.
 
 use crate::followed_files::Unreadable;
+use crate::text::without_bom;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{Error as PemError, PemObject as _};
@@ -41,7 +42,8 @@ pub type Contents = Vec<Vec<u8>>;
 
 pub fn read(paths: &[&Path]) -> Result<Contents, BadTlsFile> {
     let read = |path: &&Path| {
-        std::fs::read(path).map_err(|error| Unreadable { path: path.to_path_buf(), why: error.to_string() }.into())
+        let text = std::fs::read(path).map(|text| without_bom(&text).to_vec());
+        text.map_err(|error| Unreadable { path: path.to_path_buf(), why: error.to_string() }.into())
     };
     paths.iter().map(read).collect()
 }

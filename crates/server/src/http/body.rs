@@ -11,6 +11,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
 use seedlog_api::ApiError;
 use seedlog_runtime::clock;
+use seedlog_runtime::text::without_bom;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -121,6 +122,7 @@ pub fn few<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> R
 /// # Errors
 /// What is wrong, and at which line and column.
 pub fn json<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &'static str) -> Result<T, BadBody> {
+    let body = without_bom(body);
     if body.iter().all(u8::is_ascii_whitespace) {
         return Err(BadBody::Empty { expected });
     }

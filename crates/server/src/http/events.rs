@@ -48,7 +48,9 @@ pub fn tail(
     }
     let events = Answers::new(events, call.take());
     let events = events.map(move |answer| Ok::<_, Infallible>(event(answer, as_text)));
-    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY)).into_response())
+    let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY));
+    // Without this header, nginx holds the events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], events).into_response())
 }
 
 fn event(answer: Result<ConsumeResponse, ApiError>, as_text: bool) -> Event {

@@ -16,6 +16,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Port, accept};
 use seedlog_runtime::client_memory::{self, Parts};
+use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
 use std::convert::Infallible;
 use std::future::pending;
@@ -85,7 +86,9 @@ async fn serve_connection(
 ) {
     let requests = Arc::new(Requests::default());
     let (counted, closing) = (requests.clone(), connection.closing().clone());
-    let handler = service_fn(move |request: Request<hyper::body::Incoming>| {
+    let caller = Caller { address: socket.peer_addr().ok(), ..Caller::default() };
+    let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(caller.clone());
         let (stage, under_way) = (stage.borrow().clone(), UnderWay::new(counted.clone()));
         let (hosts, closing) = (hosts.clone(), closing.clone());
         async move {

@@ -8,7 +8,7 @@ use super::{activity, admin, answer, chapter_1, diagnose, events, health, metric
 use crate::call::{self, Call};
 use crate::endpoints::Stage;
 use crate::service::Service;
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
@@ -126,8 +126,17 @@ impl Endpoint {
     }
 }
 
-pub async fn answer(stage: Stage, hosts: &Hosts, request: Request) -> Response {
-    route(stage, hosts, request).await.unwrap_or_else(Failure::into_response)
+/// HEAD gets the answer of GET without its body.
+pub async fn answer(stage: Stage, hosts: &Hosts, mut request: Request) -> Response {
+    let is_head = request.method() == Method::HEAD;
+    if is_head {
+        *request.method_mut() = Method::GET;
+    }
+    let mut answer = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+    if is_head && let Some(bytes) = std::mem::take(answer.body_mut()).size_hint().exact() {
+        answer.headers_mut().insert(header::CONTENT_LENGTH, bytes.into());
+    }
+    answer
 }
 
 async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
@@ -245,7 +254,9 @@ fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
     match here.iter().find(|(_, takes, _)| takes == method) {
         Some((_, _, endpoint)) => Ok(*endpoint),
         None => {
-            let allow = here.iter().map(|(_, takes, _)| takes.as_str()).collect::<Vec<_>>().join(", ");
+            let allow =
+                here.iter().map(|(_, takes, _)| if takes == Method::GET { "GET, HEAD" } else { takes.as_str() });
+            let allow = allow.collect::<Vec<_>>().join(", ");
             Err(Failure::NoSuchMethod { method: method.to_string(), path: path.to_owned(), allow })
         }
     }
@@ -272,8 +283,8 @@ mod tests {
             Err(Failure::NoSuchMethod { allow, .. }) => allow,
             other => panic!("{path}: {other:?}"),
         };
-        assert_eq!(allowed("/"), "GET, POST");
-        assert_eq!(allowed("/v1/retention"), "GET, PUT");
-        assert_eq!(allowed("/livez"), "GET");
+        assert_eq!(allowed("/"), "GET, HEAD, POST");
+        assert_eq!(allowed("/v1/retention"), "GET, HEAD, PUT");
+        assert_eq!(allowed("/livez"), "GET, HEAD");
     }
 }
