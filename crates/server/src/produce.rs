@@ -1,6 +1,6 @@
 //! `log.v1.Produce`: checks a request and appends its records.
 
-use crate::limits::Limits;
+use crate::limits::{HEADERS_MAX, Limits};
 use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
@@ -59,6 +59,10 @@ pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<RecordB
     conditions.producer = producer;
     let mut least = 0;
     for (index, record) in records.iter().enumerate() {
+        let headers = record.headers.len();
+        if headers > HEADERS_MAX {
+            return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
+        }
         let bytes = record_bytes(record);
         least += 4 + bytes;
         if bytes > limits.record_bytes_max {
@@ -212,5 +216,15 @@ mod tests {
             ProducerSequence { id: "p".into(), sequence: 7, gap_allowed: false, known_end: Some(2), generated: true };
         assert_eq!(producer, Some(wanted));
         assert_eq!((expected_offset, fencing_token), (Some(0), Some(3)));
+    }
+
+    #[test]
+    fn a_record_has_at_most_a_thousand_headers() {
+        let accepted = |headers| {
+            let record = seedlog_api::v1::Record { headers: vec![Default::default(); headers], ..Default::default() };
+            accept(ProduceRequest { record: Some(record), ..ProduceRequest::default() }, &Limits::default())
+        };
+        assert!(accepted(1000).is_ok());
+        assert_eq!(accepted(1001).unwrap_err().to_string(), "record 0 has 1001 headers, the limit is 1000");
     }
 }

@@ -8,6 +8,8 @@ const ANNOTATION: &str = "seedlog/service-per-pod";
 const POD: &str = "{pod}";
 /// More pods than any cluster has: a wrong number must not use up the memory.
 const PODS_MAX: u64 = 1000;
+/// The services of all pods together, as JSON. In memory they take up to thirty times as much.
+const SERVICES_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
@@ -19,6 +21,8 @@ pub enum BadRequest {
     Annotation { name: String, why: String },
     #[error("{name} has {pods} pods, and at most {PODS_MAX} get services")]
     TooMany { name: String, pods: u64 },
+    #[error("the services would have about {bytes} bytes, the limit is {SERVICES_BYTES_MAX}")]
+    TooLarge { bytes: u64 },
 }
 
 /// The services that the pods must have. Metacontroller deletes those that are not listed.
@@ -27,13 +31,18 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     let name = object["metadata"]["name"].as_str().ok_or(BadRequest::Missing("object.metadata.name"))?;
     let template = object["metadata"]["annotations"][ANNOTATION].as_str();
     let template = template.ok_or(BadRequest::Missing("annotation seedlog/service-per-pod"))?;
-    check(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
     let number = |value: &Value, default| value.as_u64().unwrap_or(default);
     let pods = number(&object["spec"]["replicas"], 1);
     if pods > PODS_MAX {
         return Err(BadRequest::TooMany { name: name.to_owned(), pods });
     }
-    let first = number(&object["spec"]["ordinals"]["start"], 0);
+    let bytes = pods.max(1) * (template.len() + template.matches(POD).count() * name.len()) as u64;
+    if bytes > SERVICES_BYTES_MAX {
+        return Err(BadRequest::TooLarge { bytes });
+    }
+    check(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
+    // Kubernetes has 32 bits for this number.
+    let first = number(&object["spec"]["ordinals"]["start"], 0).min(u32::MAX.into());
     let services =
         (0..pods).map(|pod| serde_json::from_str(&template.replace(POD, &format!("{name}-{}", first + pod))));
     Ok(json!({ "attachments": services.collect::<Result<Vec<Value>, _>>()? }))
@@ -111,5 +120,16 @@ mod tests {
         assert_eq!(sync(&json!({})).unwrap_err().to_string(), "the request has no object.metadata.name");
         assert!(sync(&request(1001)).unwrap_err().to_string().contains("at most 1000"));
         assert!(finalize(&json!({})).is_err());
+    }
+
+    #[test]
+    fn the_size_of_the_services_is_counted_before_they_are_made() {
+        let (mut long_name, mut long_service) = (request(1000), request(1000));
+        long_name["object"]["metadata"]["name"] = json!("n".repeat(2000));
+        long_service["object"]["metadata"]["annotations"][ANNOTATION] = json!(" ".repeat(2000));
+        for request in [long_name, long_service] {
+            assert!(matches!(sync(&request), Err(BadRequest::TooLarge { .. })));
+        }
+        assert!(sync(&request(1000)).is_ok());
     }
 }
