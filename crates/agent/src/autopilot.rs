@@ -2,7 +2,7 @@
 //!
 //! Gossip tells which nodes are alive. Only the leader acts on this, with one change at a time, each committed before
 //! the next. A missed ping has no consequence: a dead voter stays a member for a long grace period, and is removed only
-//! if the remaining voters have a live majority.
+//! if the remaining voters have a live majority. A member counts as dead only while neither gossip nor Raft hears it.
 
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
@@ -28,6 +28,9 @@ const EVERY: Duration = Duration::from_secs(2);
 /// The shortest time between two decisions while a learner catches up, since its progress changes with each record.
 const PROGRESS: Duration = Duration::from_millis(50);
 
+/// For how long a member has not answered the leader's calls. `None` if it answers.
+type Silence<'a> = &'a dyn Fn(u64) -> Option<Duration>;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Change {
     AddLearner(Member),
@@ -37,9 +40,10 @@ enum Change {
         name: String,
         replaces: Option<u64>,
     },
-    /// Notes which feature level a member supports, because it now reports another one.
-    NoteLevel {
+    /// Notes the name and the feature level of a member, because it now reports others.
+    Update {
         node_id: u64,
+        name: String,
         level: FeatureLevel,
     },
     /// Completes an interrupted change to these voters.
@@ -68,7 +72,9 @@ impl fmt::Display for Change {
                 let voters: Vec<String> = voters.iter().map(|node_id| format!("{node_id:016x}")).collect();
                 write!(f, "complete the interrupted change to the voters {}", voters.join(", "))
             }
-            Change::NoteLevel { node_id, level } => write!(f, "{node_id:016x} supports feature level {level}"),
+            Change::Update { node_id, name, level } => {
+                write!(f, "{node_id:016x} is {name} and supports feature level {level}")
+            }
             Change::Remove { node_id, why } => write!(f, "remove {node_id:016x}: {why}"),
         }
     }
@@ -85,7 +91,7 @@ pub async fn follow(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: 
         let members = seen.borrow_and_update().clone();
         let (status, now) = (node.status(), clock::now());
         reports.update(&node, &status, &members, now);
-        let change = decide(&status, &members, now, grace);
+        let change = decide(&status, &members, &|node_id| node.unreachable_for(node_id), now, grace);
         let failed = change.is_some();
         if let Some(change) = change
             && !buggify!("autopilot_hesitates")
@@ -151,7 +157,7 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
         Change::Promote { node_id, replaces, .. } => {
             node.change_voters(BTreeSet::from([*node_id]), replaces.iter().copied().collect()).await
         }
-        Change::NoteLevel { node_id, level } => node.note_level(*node_id, *level).await,
+        Change::Update { node_id, name, level } => node.update_member(*node_id, name.clone(), *level).await,
         Change::End { .. } => node.change_voters(BTreeSet::new(), BTreeSet::new()).await,
         Change::Remove { node_id, .. } => node.remove_at_once(*node_id).await,
     };
@@ -178,7 +184,7 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
 }
 
 /// The next change to make, if this node leads.
-fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
+fn decide(status: &Status, seen: &Members, silence: Silence<'_>, now: Instant, grace: Duration) -> Option<Change> {
     if status.role != Role::Leader {
         return None;
     }
@@ -187,9 +193,12 @@ fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Opt
     }
     let alive = || seen.others.values().filter(|known| known.is_alive());
     for node in alive().map(|known| &known.member).chain([&seen.me]) {
-        let level = FeatureLevel(node.level);
-        if status.members.iter().any(|member| member.node_id == node.node_id && member.level != level) {
-            return Some(Change::NoteLevel { node_id: node.node_id, level });
+        let Some(member) = status.members.iter().find(|member| member.node_id == node.node_id) else { continue };
+        // A member does not get the name of another one.
+        let is_taken = status.members.iter().any(|member| member.name == node.name);
+        let (name, level) = (if is_taken { &member.name } else { &node.name }, FeatureLevel(node.level));
+        if (name, level) != (&member.name, member.level) {
+            return Some(Change::Update { node_id: node.node_id, name: name.clone(), level });
         }
     }
     for known in alive() {
@@ -198,11 +207,13 @@ fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Opt
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
         let is_new_enough = node.level >= status.level.0;
-        if is_ours && node.joining && !is_member && is_new_enough {
+        // So does a node with the name of a live member.
+        let is_taken = status.members.iter().any(|m| m.name == node.name && is_alive(status, seen, m.node_id));
+        if is_ours && node.joining && !is_member && is_new_enough && !is_taken {
             return Some(Change::AddLearner(node.clone()));
         }
     }
-    learner_to_promote(status, seen).or_else(|| member_to_remove(status, seen, now, grace))
+    learner_to_promote(status, seen, silence).or_else(|| member_to_remove(status, seen, silence, now, grace))
 }
 
 /// This node counts as alive, although gossip lists only the other nodes.
@@ -211,7 +222,8 @@ fn is_alive(status: &Status, seen: &Members, node_id: u64) -> bool {
 }
 
 /// A live learner that has caught up becomes a voter. If a dead voter has the same name, the learner replaces it.
-fn learner_to_promote(status: &Status, seen: &Members) -> Option<Change> {
+/// Beside a live one, the learner waits.
+fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> Option<Change> {
     let is_alive = |node_id| is_alive(status, seen, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
     let last = status.last_index.unwrap_or(0);
@@ -219,8 +231,10 @@ fn learner_to_promote(status: &Status, seen: &Members) -> Option<Change> {
         if learner.matched_index.is_none_or(|matched| matched + LAG_MAX < last) {
             continue;
         }
-        let namesake = status.members.iter().find(|m| m.voter && m.name == learner.name && !is_alive(m.node_id));
-        let replaces = namesake.map(|dead| dead.node_id);
+        let replaces = status.members.iter().find(|m| m.voter && m.name == learner.name).map(|m| m.node_id);
+        if replaces.is_some_and(|namesake| is_alive(namesake) || silence(namesake).is_none()) {
+            continue;
+        }
         if replaces.is_some() || voters < VOTERS_MAX {
             return Some(Change::Promote { node_id: learner.node_id, name: learner.name.clone(), replaces });
         }
@@ -230,7 +244,13 @@ fn learner_to_promote(status: &Status, seen: &Members) -> Option<Change> {
 
 /// A member that has left, or that has been dead for long enough. A voter is removed only if a majority of the remaining
 /// voters is alive.
-fn member_to_remove(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
+fn member_to_remove(
+    status: &Status,
+    seen: &Members,
+    silence: Silence<'_>,
+    now: Instant,
+    grace: Duration,
+) -> Option<Change> {
     let is_alive = |node_id| is_alive(status, seen, node_id);
     let can_do_without = |gone: u64| {
         let rest = || status.members.iter().filter(|member| member.voter && member.node_id != gone);
@@ -245,13 +265,14 @@ fn member_to_remove(status: &Status, seen: &Members, now: Instant, grace: Durati
         if left {
             return Some(Change::Remove { node_id, why: "it has left" });
         }
-        // A dead voter whose name another live voter has: it was not known to be dead when that one was promoted.
+        let Some(dead_for) = silence(node_id).map(|silence| silence.min(now - since)) else { continue };
+        // A learner that lost its disk has come back under a new id.
         let namesake = |m: &&seedlog_raft::Member| m.voter && m.node_id != node_id && m.name == member.name;
         let is_replaced = status.members.iter().filter(namesake).any(|m| is_alive(m.node_id));
-        if is_replaced && now - since >= NEWS_MAX {
-            return Some(Change::Remove { node_id, why: "it is dead, and another voter has its name" });
+        if is_replaced && !member.voter && dead_for >= NEWS_MAX {
+            return Some(Change::Remove { node_id, why: "it is dead, and a voter has its name" });
         }
-        if now - since >= grace {
+        if dead_for >= grace {
             return Some(Change::Remove { node_id, why: "it has been dead for the whole grace period" });
         }
     }
@@ -265,6 +286,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     const HOUR: Duration = Duration::from_secs(3600);
+
+    /// The decision if no member answers the leader's calls, so that gossip alone counts.
+    fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
+        super::decide(status, seen, &|_| Some(Duration::MAX), now, grace)
+    }
 
     fn member(node_id: u64) -> Member {
         Member {
@@ -324,7 +350,7 @@ mod tests {
     async fn the_leader_notes_the_level_of_each_member_and_adds_no_node_that_is_too_old() {
         let now = clock::now();
         let (mut status, mut seen) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
-        let noted = |node_id| Some(Change::NoteLevel { node_id, level: FeatureLevel(2) });
+        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: FeatureLevel(2) });
         seen.others.get_mut(&2).unwrap().member.level = 2;
         assert_eq!(decide(&status, &seen, now, HOUR), noted(2));
         status.members[1].level = FeatureLevel(2);
@@ -368,21 +394,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dead_voter_goes_soon_if_another_one_of_its_name_votes_already() {
+    async fn a_name_removes_no_voter_and_is_not_given_twice() {
         let now = clock::now();
-        // Node 13 has the name of node 3, which was not known to be dead when node 13 had caught up.
-        let members = [(1, true), (2, true), (3, true), (13, true)];
-        for state in [Some(State::Dead { since: now }), None] {
-            let mut others = vec![(2, State::Alive), (13, State::Alive)];
-            others.extend(state.map(|state| (3, state)));
-            let (status, seen) = world(&members, &others, now);
-            assert_eq!(decide(&status, &seen, now, HOUR), None);
-            let later = decide(&status, &seen, now + NEWS_MAX, HOUR);
-            assert!(matches!(later, Some(Change::Remove { node_id: 3, .. })), "{later:?}");
-        }
-        // Both are alive: two nodes were given one name.
-        let (status, seen) = world(&members, &[(2, State::Alive), (3, State::Alive), (13, State::Alive)], now);
-        assert_eq!(decide(&status, &seen, now + HOUR, HOUR), None);
+        let (alive, dead) = (State::Alive, State::Dead { since: now });
+        // Node 13 has the name of node 3.
+        let decided = |more: &[(u64, bool)], third| {
+            let (status, seen) =
+                world(&[&[(1, true), (2, true)], more].concat(), &[(2, alive), (3, third), (13, alive)], now);
+            decide(&status, &seen, now + NEWS_MAX, HOUR)
+        };
+        assert_eq!(decided(&[(3, true)], alive), None);
+        assert_eq!(decided(&[(3, true), (13, false)], alive), None);
+        assert_eq!(decided(&[(3, true), (13, true)], dead), None);
+        assert!(matches!(decided(&[(3, false), (13, true)], dead), Some(Change::Remove { node_id: 3, .. })));
+
+        let (status, mut seen) = world(&[(1, true), (2, true)], &[(2, alive)], now);
+        seen.me.name = "node-2".into();
+        assert_eq!(decide(&status, &seen, now, HOUR), None);
+    }
+
+    #[tokio::test]
+    async fn a_voter_that_raft_hears_is_neither_removed_nor_replaced() {
+        let now = clock::now();
+        let members = [(1, true), (2, true), (3, true), (13, false)];
+        let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
+        let (status, seen) = world(&members, &others, now);
+        assert_eq!(super::decide(&status, &seen, &|_| None, now + HOUR, HOUR), None);
+        // The grace period begins with its last answer.
+        let (status, seen) = world(&members[..3], &others[..2], now);
+        assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), now + HOUR, HOUR), None);
     }
 
     #[tokio::test]

@@ -140,6 +140,8 @@ pub enum BadConfig {
         in_flight + index + prewritten
     )]
     Reserve { given: u64, in_flight: u64, index: u64, prewritten: u64 },
+    #[error("bootstrap and bootstrap_expect are both set, so each node would begin its own cluster: remove bootstrap")]
+    BothBootstraps,
     #[error("bootstrap_expect is {given:?}, it must have each name once")]
     Expect { given: Vec<String> },
     #[error(
@@ -173,7 +175,7 @@ impl BadConfig {
             BadConfig::Reserve { .. } => "reserve_bytes",
             BadConfig::Expect { .. } | BadConfig::NotExpected { .. } => "bootstrap_expect",
             BadConfig::NoClientAddr { .. } => "node_name",
-            BadConfig::BeginsAlone { .. } => "bootstrap",
+            BadConfig::BeginsAlone { .. } | BadConfig::BothBootstraps => "bootstrap",
             BadConfig::NoAdvertised { .. } => "bind_addr",
             BadConfig::NoGossip => "start_join_addrs",
             BadConfig::NoHttp { .. } => "http_addr",
@@ -236,6 +238,9 @@ impl Config {
         if !given.is_empty() && !given.contains(&name) && self.join.is_empty() {
             return Err(BadConfig::NotExpected { given, name });
         }
+        if self.bootstrap && !given.is_empty() {
+            return Err(BadConfig::BothBootstraps);
+        }
         if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of(&name).is_none()) {
             return Err(BadConfig::NoClientAddr { name });
         }
@@ -280,6 +285,10 @@ mod tests {
         let limits = Limits { in_flight_max: 0, ..Limits::default() };
         let cases = [
             (Config { data_dir: "data".into(), ..config() }, "data_dir is \"data\", it must be an absolute path"),
+            (
+                Config { bootstrap_expect: vec!["seedlog".into()], ..config() },
+                "bootstrap and bootstrap_expect are both set",
+            ),
             (Config { node_name: String::new(), ..config() }, "node_name is \"\", it must have 1 to 255 characters"),
             (Config { node_name: "a\nb".into(), ..config() }, "node_name is \"a\\nb\""),
             (Config { log: small, ..config() }, "segment_bytes_max is 100, it must be from 4096 to 1099511627776"),

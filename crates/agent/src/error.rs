@@ -28,6 +28,11 @@ pub enum StartError {
          one; a node with an empty directory joins as a new node"
     )]
     Copied { gossip_addr: SocketAddr },
+    #[error(
+        "the running node at {gossip_addr} has the name {name:?}, too: give this node its own name with --node-name (the \
+         default is the name of the machine). To replace that node, stop it first"
+    )]
+    NameTaken { name: String, gossip_addr: SocketAddr },
     #[error(transparent)]
     Gossip(#[from] seedlog_gossip::StartError),
     #[error(transparent)]

@@ -4,6 +4,7 @@
 //! if no other cluster is in reach. This must also hold for a node that lost its disk and is started as before.
 
 use crate::config::Config;
+use crate::names::namesakes;
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
@@ -28,6 +29,9 @@ pub fn listens_until(config: &Config, seen: &Members) -> Instant {
 }
 
 pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
+    if let Some(other) = namesakes(seen).next() {
+        return Formation::Wait(format!("the end of the node at {}, which has the same name", other.gossip_addr));
+    }
     let others = || seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
     let clusters: BTreeSet<u128> = others().map(|member| member.cluster_id).filter(|id| *id != 0).collect();
     match *Vec::from_iter(&clusters) {
@@ -237,5 +241,17 @@ mod tests {
         }
         config.gossip_addr = Some(([127, 0, 0, 1], 8401).into());
         assert_eq!(decide(&config, &members, members.started), Formation::Begin);
+    }
+
+    #[tokio::test]
+    async fn a_node_neither_begins_nor_joins_beside_a_live_node_of_its_name() {
+        for (cluster_id, alone) in [(0, Formation::Begin), (7, Formation::Join(7))] {
+            let (mut config, mut members) = seen(&[(2, cluster_id), (3, cluster_id)], &[]);
+            config.bootstrap_expect = vec!["node-1".into(), "node-2".into()];
+            members.others.get_mut(&3).unwrap().member.name = "node-1".into();
+            assert!(waits(&config, &members, "10.0.0.3:8401, which has the same name"));
+            members.others.get_mut(&3).unwrap().state = State::Dead { since: members.started };
+            assert_eq!(decide(&config, &members, members.started), alone);
+        }
     }
 }

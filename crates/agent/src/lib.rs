@@ -15,6 +15,7 @@ mod http;
 mod ids;
 mod listeners;
 mod membership;
+mod names;
 mod new_cluster;
 mod reports;
 mod start;

@@ -2,10 +2,11 @@
 //! node's request to join, and the feature level of the cluster.
 
 use crate::error::StartError;
+use crate::names;
 use seedlog_gossip::{Gossip, Members};
 use seedlog_log::{DataDir, FeatureLevel};
 use seedlog_raft::{Addresses, Node};
-use seedlog_runtime::{blocking, member_ips, watch};
+use seedlog_runtime::{blocking, member_ips, select, watch};
 use std::sync::{Arc, Mutex};
 
 /// Tells Raft the addresses of its peers as gossip reports them, and the gRPC port from which addresses they call. Ends
@@ -30,6 +31,16 @@ pub async fn follow_copies(node: Node, mut seen: watch::Receiver<Arc<Members>>) 
     let copy = seen.wait_for(|members| members.copy.is_some()).await.map(|members| members.copy);
     if let Ok(Some(gossip_addr)) = copy {
         node.fail(StartError::Copied { gossip_addr });
+    }
+}
+
+/// Stops a node that has chosen its cluster before it heard that a member has its name.
+pub async fn stop_if_name_taken(node: Node, seen: watch::Receiver<Arc<Members>>) {
+    select! {
+        _ = node.stopped() => {}
+        checked = names::check(seen) => if let Err(taken) = checked {
+            node.fail(taken);
+        },
     }
 }
 

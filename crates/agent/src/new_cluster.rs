@@ -57,7 +57,7 @@ impl NewCluster {
     /// and times; the trim point, the retention and the producers stay, too. The next start of a node in the directory
     /// needs no flag that begins a cluster.
     ///
-    /// The membership shows the node under `node_name` and `rpc_addr` until other nodes hear of a newer address.
+    /// The membership shows the node under `node_name` and `rpc_addr` until it starts with others.
     ///
     /// # Errors
     /// If the log is damaged, or if a file cannot be read or written. The directory stays incomplete.

@@ -8,7 +8,10 @@ use crate::formation::{self, Formation};
 use crate::heard::heard;
 use crate::ids::{new_cluster_id, new_node_id};
 use crate::listeners::{Bound, Listeners};
-use crate::membership::{follow_addresses, follow_cluster_level, follow_copies, note_member, tell_level};
+use crate::membership::{
+    follow_addresses, follow_cluster_level, follow_copies, note_member, stop_if_name_taken, tell_level,
+};
+use crate::names;
 use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, FeatureLevel, Identity};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
@@ -104,7 +107,10 @@ async fn start_node(
     let mut begins = config.may_begin() && !data_dir.has_joined();
     if data_dir.identity().cluster_id == 0 {
         let joined = match &gossip {
-            Some(gossip) => find_cluster(config, gossip, &endpoints).await?,
+            Some(gossip) => select! {
+                found = find_cluster(config, gossip, &endpoints) => found?,
+                Err(taken) = names::check(gossip.members()) => return Err(taken),
+            },
             None if config.bootstrap => None,
             None => return Err(nothing_to_join(config)),
         };
@@ -148,6 +154,7 @@ async fn start_node(
         let (seen, grace) = (gossip.members(), config.dead_server_grace);
         drop(seedlog_runtime::spawn(autopilot::follow(node.clone(), seen, grace)));
         drop(seedlog_runtime::spawn(follow_copies(node.clone(), gossip.members())));
+        drop(seedlog_runtime::spawn(stop_if_name_taken(node.clone(), gossip.members())));
         drop(seedlog_runtime::spawn(tell_level(node.clone(), gossip.clone())));
         drop(seedlog_runtime::spawn(follow_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
     }

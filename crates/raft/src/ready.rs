@@ -175,6 +175,11 @@ impl Node {
         !self.peers().contact().is_silent(node_id, self.config().silence_max())
     }
 
+    /// For how long another node has not answered this leader. `None` if it is reachable.
+    pub fn unreachable_for(&self, node_id: u64) -> Option<Duration> {
+        (!self.is_reachable(node_id)).then(|| self.peers().contact().silence(node_id))
+    }
+
     /// How far this node's clock is ahead of the clocks of a majority of the voters, in milliseconds. `None` if neither
     /// this node nor its leader knows their clocks.
     pub fn clock_offset_ms(&self) -> Option<i64> {

@@ -30,6 +30,7 @@ mod full_disk;
 mod gossip_key;
 mod grpc_bytes;
 mod health;
+mod identity;
 mod k8s_hook;
 mod large_batches;
 mod lifecycle;

@@ -51,7 +51,8 @@ impl Preloaded {
             let (data, rpc) = (dir.join(format!("node-{number}")), (port + 10 * number).to_string());
             let (bind, first) = (gossip(number), gossip(0));
             let founds = if number == 0 { &["--bootstrap"][..] } else { &["--start-join-addrs", &first] };
-            let own = ["--data-dir", data.to_str().unwrap(), "--rpc-port", &rpc];
+            let name = format!("node-{number}");
+            let own = ["--node-name", &name, "--data-dir", data.to_str().unwrap(), "--rpc-port", &rpc];
             let environment = [
                 ("SEEDLOG_BIND_ADDR", bind.as_str()),
                 ("LD_PRELOAD", object.to_str().unwrap()),

@@ -69,18 +69,18 @@ impl Node {
         }
     }
 
-    /// Notes in the membership that a member supports this level. Works only on the leader.
+    /// Notes in the membership that a member has this name and supports this level. Works only on the leader.
     ///
     /// # Errors
     /// As [`Node::change_voters`].
-    pub async fn note_level(&self, node_id: u64, level: FeatureLevel) -> Result<(), ChangeError> {
+    pub async fn update_member(&self, node_id: u64, name: String, level: FeatureLevel) -> Result<(), ChangeError> {
         let lock = self.try_lock_changes()?;
         let known = {
             let metrics = self.raft().metrics();
             let seen = metrics.borrow_watched();
             seen.membership_config.membership().get_node(&node_id).cloned()
         };
-        let peer = Peer { level, ..known.ok_or(ChangeError::NoMember { node_id })? };
+        let peer = Peer { name, level, ..known.ok_or(ChangeError::NoMember { node_id })? };
         self.change(&lock, ChangeMembers::SetNodes(BTreeMap::from([(node_id, peer)]))).await
     }
 

@@ -73,9 +73,14 @@ impl Contact {
     /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node, so
     /// this time begins at the leader's last request.
     pub fn is_silent(&self, node_id: u64, longest: Duration) -> bool {
+        self.silence(node_id) > longest
+    }
+
+    /// For how long the node has not answered, as [`Contact::is_silent`] counts it.
+    pub fn silence(&self, node_id: u64) -> Duration {
         let inner = self.lock();
         let last = inner.answers.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
-        last.unwrap_or(inner.since).elapsed() > longest
+        last.unwrap_or(inner.since).elapsed()
     }
 
     pub fn tell(&self, told: Told) {

@@ -1,0 +1,41 @@
+//! Two running nodes never have one name, because a new node replaces the dead voter of its name.
+//!
+//! A new node neither begins nor joins a cluster while gossip reports another node of its name, and the leader does not
+//! add it. The other node may just have died, so the new node waits before it gives up.
+
+use crate::error::StartError;
+use seedlog_gossip::{Member, Members};
+use seedlog_runtime::{clock, watch};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Gossip notices a dead node in fewer seconds.
+const CONFLICT_SECONDS: u32 = 15;
+
+/// The other live nodes with this node's name. A node at this node's own address has ended.
+pub fn namesakes(seen: &Members) -> impl Iterator<Item = &Member> {
+    let alive = seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
+    alive.filter(|other| other.name == seen.me.name && other.gossip_addr != seen.me.gossip_addr)
+}
+
+/// Returns an error if this node must leave its name to another one, and `Ok` once this node is a member.
+pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError> {
+    // A member keeps its name, and then a node that has chosen its cluster.
+    let rank = |node: &Member| (node.joining, node.cluster_id == 0, node.node_id);
+    // The seconds are counted, because a paused process learns nothing from gossip.
+    let mut seconds = 0;
+    loop {
+        let members = seen.borrow().clone();
+        if !members.me.joining {
+            return Ok(());
+        }
+        match namesakes(&members).find(|other| rank(other) < rank(&members.me)) {
+            Some(other) if seconds == CONFLICT_SECONDS => {
+                return Err(StartError::NameTaken { name: other.name.clone(), gossip_addr: other.gossip_addr });
+            }
+            Some(_) => seconds += 1,
+            None => seconds = 0,
+        }
+        clock::sleep(Duration::from_secs(1)).await;
+    }
+}
