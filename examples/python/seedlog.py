@@ -94,6 +94,8 @@ class Log:
     def __init__(self, *addresses: str):
         self._given, self._credentials = addresses, credentials()
         self._channels: dict[str, grpc.Channel] = {}
+        # Names the cluster that answered first. A server of another cluster refuses calls with this metadata.
+        self._cluster: list[tuple[str, str]] = []
         self._leader, self._servers = addresses[0], itertools.cycle(addresses)
         self._find_servers()
 
@@ -110,11 +112,11 @@ class Log:
         """Asks which servers the cluster has and which one leads. If no server answers, everything stays as it is."""
         for address in dict.fromkeys([*self._channels, *self._given]):
             try:
-                servers = self._stub(address).GetServers(pb.GetServersRequest(), timeout=TRY_SECONDS).servers
+                servers = self._stub(address).GetServers(pb.GetServersRequest(), TRY_SECONDS, self._cluster).servers
             except grpc.RpcError:
                 continue
-            if leaders := [server.rpc_addr for server in servers if server.is_leader]:
-                self._leader = leaders[0]
+            if leaders := [server.rpc_addr for server in servers if server.is_leader and server.cluster_id]:
+                self._leader, self._cluster = leaders[0], [("seedlog-cluster", servers[0].cluster_id)]
                 # In another order each time, because the first may be the one that has failed.
                 self._servers = itertools.cycle(random.sample([server.rpc_addr for server in servers], len(servers)))
                 return
@@ -125,12 +127,12 @@ class Log:
         `conditions` are further fields of ProduceRequest. If the outcome is unknown, the call is repeated only with a
         `producer_id`."""
         request = pb.ProduceRequest(records=records, **conditions)
-        return self._tried(lambda: self._stub(self._leader).Produce(request, timeout=TRY_SECONDS), bool(request.producer_id))
+        return self._tried(lambda: self._stub(self._leader).Produce(request, TRY_SECONDS, self._cluster), bool(request.producer_id))
 
     def read(self, offset: int, records_max: int = 1000) -> list[pb.Record]:
         """Reads records from an offset on, at least one."""
         request = pb.ConsumeRequest(offset=offset, max_records=records_max)
-        return self._tried(lambda: self._stub(next(self._servers)).Consume(request, timeout=TRY_SECONDS), True).records
+        return self._tried(lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True).records
 
     def tail(self, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
@@ -138,7 +140,8 @@ class Log:
         failing_since = None
         while True:
             try:
-                for answer in self._stub(next(self._servers)).ConsumeStream(pb.ConsumeRequest(offset=offset, max_records=1000)):
+                request = pb.ConsumeRequest(offset=offset, max_records=1000)
+                for answer in self._stub(next(self._servers)).ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
                     for record in answer.records:
                         offset = record.offset + 1

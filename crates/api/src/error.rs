@@ -53,6 +53,10 @@ pub enum ApiError {
     /// the request. Nothing was written.
     #[error("this server is not ready: {what}")]
     NotReady { what: String },
+    /// The call names another cluster than the server's. Offsets and producers of one cluster mean nothing in another
+    /// one, also if that one was restored from a backup. Nothing was read or written.
+    #[error("another cluster answers: this server belongs to {found}, and the expected cluster is {expected}")]
+    OtherCluster { expected: String, found: String },
     /// The node does not serve yet. Nothing was written.
     #[error("this server does not serve yet: {what}")]
     Starting { what: String },
@@ -141,7 +145,7 @@ impl ApiError {
             Unsupported { .. } => Code::Unimplemented,
             ExpectedOffset { .. } => Code::Aborted,
             Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => Code::FailedPrecondition,
-            ProducerForgotten { .. } => Code::FailedPrecondition,
+            ProducerForgotten { .. } | OtherCluster { .. } => Code::FailedPrecondition,
             NotAVoter { .. } | LastVoter { .. } | ChangeInProgress | ChangeRefused { .. } => Code::FailedPrecondition,
             NoLeader | NotReady { .. } | Starting { .. } | BeingRepaired { .. } | ShuttingDown | OutcomeUnknown => {
                 Code::Unavailable
@@ -205,6 +209,9 @@ impl ApiError {
                     ("log_end", log_end.to_string()),
                 ],
             ),
+            OtherCluster { expected, found } => {
+                ("OTHER_CLUSTER", vec![("expected_cluster", expected.clone()), ("cluster", found.clone())])
+            }
             NoLeader => ("NO_LEADER", vec![]),
             NotReady { what } => ("NOT_READY", vec![("what", what.clone())]),
             Starting { what } => ("STARTING", vec![("what", what.clone())]),
@@ -259,6 +266,7 @@ impl ApiError {
                 forgotten_end: number("forgotten_end")?,
                 log_end: number("log_end")?,
             },
+            "OTHER_CLUSTER" => OtherCluster { expected: text("expected_cluster")?, found: text("cluster")? },
             "NO_LEADER" => NoLeader,
             "NOT_READY" => NotReady { what: text("what")? },
             "STARTING" => Starting { what: text("what")? },
@@ -360,6 +368,7 @@ mod tests {
             SequenceTooOld { sequence: 1, expected: 9 },
             SequenceGap { sequence: 12, expected: 9 },
             ProducerForgotten { known_end: 3, forgotten_end: 7, log_end: 9 },
+            OtherCluster { expected: "0a".into(), found: "0b".into() },
             NoLeader,
             NotReady { what: "1 of 3 voters reachable: node-2, node-3 are not".into() },
             Starting { what: "it waits for a cluster".into() },
@@ -382,7 +391,7 @@ mod tests {
                 OffsetOutOfRange { .. } | RecordTooLarge { .. } | BatchTooLarge { .. } | EmptyRequest => {}
                 RecordAndRecords | Malformed { .. } | UnknownLog { .. } | Unsupported { .. } => {}
                 ExpectedOffset { .. } | Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => {}
-                ProducerForgotten { .. } => {}
+                ProducerForgotten { .. } | OtherCluster { .. } => {}
                 Unauthenticated | PermissionDenied { .. } => {}
                 NoLeader | Starting { .. } | ShuttingDown | OutcomeUnknown | DiskFull { .. } | Internal { .. } => {}
                 BadServerId { .. } | UnknownServer { .. } | NotAVoter { .. } | LastVoter { .. } => {}

@@ -7,7 +7,8 @@ use crate::tls::Tls;
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use seedlog_client::{Client, Cluster, ClusterOptions, GetServersResponse, Options};
+use seedlog_client::{Client, Cluster, ClusterOptions, GetServersResponse, Options, Server};
+use seedlog_runtime::clock;
 use std::time::Duration;
 
 pub const RPC_PORT: u16 = 8400;
@@ -21,6 +22,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const ONLY_SERVER_ANSWERS_WITHIN: Duration = Duration::from_secs(60);
 /// How long the command waits at least until a server names the leader, if there is no `--timeout`.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long the command waits for the other servers at `--addr` after the first answer.
+const OTHERS_ANSWER_WITHIN: Duration = Duration::from_millis(300);
 
 /// The flags of a command that asks one server.
 #[derive(Debug, Args)]
@@ -69,11 +73,44 @@ pub struct Found {
     pub members: GetServersResponse,
 }
 
-/// Asks all servers at `--addr` and returns the first that answers.
+/// Whether the server itself gave this description: only then are the numbers set.
+pub fn is_own(server: &Server) -> bool {
+    !server.version.is_empty()
+}
+
+/// The server that gave this answer.
+pub fn own_of(answer: &GetServersResponse) -> Option<&Server> {
+    // A server that knows that it was removed describes itself among the non-members.
+    answer.servers.iter().chain(&answer.non_members).find(|server| is_own(server))
+}
+
+/// Asks all servers at `--addr`, and returns the first that is ready, or else the first that answers.
+///
+/// # Errors
+/// As [`answering`] and [`check_one_cluster`].
+pub async fn server(connection: &Connection) -> Result<Found, Failure> {
+    let mut found = answering(connection).await?;
+    check_one_cluster(&found)?;
+    Ok(found.remove(0))
+}
+
+/// # Errors
+/// If the servers belong to several clusters.
+pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
+    let clusters: Vec<_> =
+        found.iter().filter_map(|one| Some((&one.addr, &own_of(&one.members)?.cluster_id))).collect();
+    if clusters.iter().all(|(_, id)| *id == clusters[0].1) {
+        return Ok(());
+    }
+    let listed: Vec<String> = clusters.iter().map(|(addr, id)| format!("{addr} belongs to {id}")).collect();
+    Err(Failure::usage(format!("the servers are of different clusters: {}", listed.join(", "))))
+}
+
+/// The servers at `--addr` that answer soon, at least one. Those that are ready come first.
 ///
 /// # Errors
 /// If no server answers: the failure of each.
-pub async fn server(connection: &Connection) -> Result<Found, Failure> {
+pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
     let options = Options { dialer: connection.tls.dialer()?, ..Options::default() };
     let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), Client::connect_with(addr, options.clone())?)));
     let ask = |(addr, client): (String, Client)| async move {
@@ -86,7 +123,12 @@ pub async fn server(connection: &Connection) -> Result<Found, Failure> {
     let mut failures = Vec::new();
     while let Some(answer) = asked.next().await {
         match answer {
-            Ok(found) => return Ok(found),
+            Ok(first) => {
+                let others: Vec<_> = asked.take_until(clock::sleep(OTHERS_ANSWER_WITHIN)).collect().await;
+                let mut found: Vec<Found> = [first].into_iter().chain(others.into_iter().flatten()).collect();
+                found.sort_by_key(|one| own_of(&one.members).is_none_or(|own| !own.not_ready.is_empty()));
+                return Ok(found);
+            }
             Err(failure) => failures.push(failure),
         }
     }

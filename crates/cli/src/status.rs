@@ -1,6 +1,6 @@
 //! `seedlog status`: whether the cluster is well, and what each node says about itself.
 
-use crate::connect::{self, Connection};
+use crate::connect::{self, Connection, is_own, own_of};
 use crate::failure::{self, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
@@ -22,7 +22,8 @@ const NODES_ANSWER_WITHIN: Duration = Duration::from_millis(2300);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The first line says whether the cluster is well: one node leads, and all members answer and are ready. The exit
-code is 0 if it is, and 1 if it is not. `seedlog ping` asks only whether one server answers.
+code is 0 if it is, and 1 if it is not. `seedlog ping` asks only whether one server answers. If this machine
+reaches only the server at --addr, as through a forwarded port, a member that gossip hears is no problem.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member: a node that the
            cluster knows by gossip only, for example because the node was removed
@@ -55,6 +56,8 @@ pub struct Member {
     pub own: Result<Server, String>,
     /// How many entries of the leader's log the node does not have, as far as the leader knows.
     pub lag: Option<u64>,
+    /// This machine reaches no node at its advertised address, so a missing answer says nothing about the node.
+    pub is_out_of_reach: bool,
 }
 
 const NON_MEMBER: &str = "non-member";
@@ -75,23 +78,32 @@ pub async fn run(args: Status, format: Output) -> Result<ExitCode, Failure> {
 
 /// Whether the cluster is well, and a sentence that says so or names the problems.
 fn verdict(members: &[Member]) -> (bool, String) {
-    let members: Vec<&Member> = members.iter().filter(|member| member.is_member()).collect();
-    let is_ready = |member: &&&Member| member.own.as_ref().is_ok_and(|own| own.not_ready.is_empty());
-    let ready = members.iter().filter(is_ready).count();
+    let (members, others): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|member| member.is_member());
+    let ready = members.iter().filter(|member| member.is_ready()).count();
     let listed = members.iter().find(|member| member.listed.is_leader);
-    let leader = listed.filter(is_ready);
+    // A node is ready only while it hears its leader.
+    let leader = listed.filter(|leader| leader.is_ready() || (leader.own.is_err() && leader.is_alive() && ready > 0));
     let leads = match (leader, listed) {
         (Some(leader), _) => format!("{} leads", leader.shown()),
         (None, Some(last)) => format!("no node leads ({} did before)", last.shown()),
         (None, None) => "no node leads".to_owned(),
     };
-    let ready_of_all = format!("{ready} of {} ready", counted(members.len() as u64, "node"));
-    if leader.is_some() && ready == members.len() {
-        return (true, format!("The cluster is well: {leads}, {ready_of_all}."));
+    let mut counts = format!("{ready} of {} ready", counted(members.len() as u64, "node"));
+    let unasked = members.iter().filter(|member| member.is_only_out_of_reach()).count();
+    if unasked > 0 {
+        counts += &format!(", {unasked} alive and not reachable from here");
     }
-    let problems = members.iter().filter(|member| !is_ready(member));
-    let problems: String = problems.map(|member| format!(" {}: {}.", member.shown(), member.state())).collect();
-    (false, format!("The cluster has a problem: {leads}, {ready_of_all}.{problems}"))
+    let unready = members.iter().filter(|member| !member.is_ready() && !member.is_only_out_of_reach());
+    let is_foreign = |id: &String| !id.is_empty() && members.first().is_some_and(|own| own.listed.cluster_id != *id);
+    let foreign = others.iter().filter(|other| other.is_alive() && is_foreign(&other.listed.cluster_id));
+    let problems: String = unready
+        .map(|member| format!(" {}: {}.", member.shown(), member.state()))
+        .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
+        .collect();
+    if leader.is_some() && problems.is_empty() {
+        return (true, format!("The cluster is well: {leads}, {counts}."));
+    }
+    (false, format!("The cluster has a problem: {leads}, {counts}.{problems}"))
 }
 
 /// All nodes that the cluster knows: voters, learners and non-members.
@@ -106,7 +118,8 @@ pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
 /// Like [`members`], after a server has given its answer `first`.
 pub async fn all(first: GetServersResponse, dialer: &Dialer) -> Vec<Member> {
     let (answers, errors) = ask_all(first, dialer).await;
-    combine(&answers, &errors)
+    let is_out_of_reach = answers.len() == 1;
+    combine(&answers, &errors).into_iter().map(|member| Member { is_out_of_reach, ..member }).collect()
 }
 
 /// Asks each node that an answer lists, until all have answered or the time is over. Returns the answers, `first`
@@ -120,7 +133,7 @@ async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersR
         if let Some(answer) = answer.take() {
             for server in answer.servers.iter().chain(&answer.non_members).filter(|server| !server.rpc_addr.is_empty())
             {
-                if known.insert(server.rpc_addr.clone()) && !is_own(server) {
+                if known.insert(server.rpc_addr.clone()) {
                     asked.push(ask(server.rpc_addr.clone(), dialer.clone()));
                 }
             }
@@ -146,16 +159,6 @@ async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse
     (addr, answer)
 }
 
-/// Whether the server itself gave this description: only then are the numbers set.
-pub fn is_own(server: &Server) -> bool {
-    !server.version.is_empty()
-}
-
-fn own_of(answer: &GetServersResponse) -> Option<&Server> {
-    // A server that knows that it was removed describes itself among the non-members.
-    answer.servers.iter().chain(&answer.non_members).find(|server| is_own(server))
-}
-
 fn combine(answers: &[GetServersResponse], errors: &BTreeMap<String, String>) -> Vec<Member> {
     // A leader that was cut off still says that it leads: the highest term is right, and in it the leader.
     let rank = |answer: &&GetServersResponse| {
@@ -173,7 +176,7 @@ fn combine(answers: &[GetServersResponse], errors: &BTreeMap<String, String>) ->
             _ if listed.id == leader.id => Some(0),
             matched => Some(leader.last_index.saturating_sub(matched?)),
         });
-        Member { own: own.ok_or_else(error), listed: listed.clone(), role, lag }
+        Member { own: own.ok_or_else(error), listed: listed.clone(), role, lag, is_out_of_reach: false }
     };
     let members = best.servers.iter().map(|server| member(server, role(server)));
     members.chain(best.non_members.iter().map(|server| member(server, NON_MEMBER))).collect()
@@ -194,6 +197,19 @@ fn role(server: &Server) -> &'static str {
 impl Member {
     pub fn is_member(&self) -> bool {
         self.role != NON_MEMBER
+    }
+
+    fn is_ready(&self) -> bool {
+        self.own.as_ref().is_ok_and(|own| own.not_ready.is_empty())
+    }
+
+    /// According to gossip.
+    fn is_alive(&self) -> bool {
+        self.listed.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive)
+    }
+
+    fn is_only_out_of_reach(&self) -> bool {
+        self.is_out_of_reach && self.is_alive() && self.own.as_ref().is_err_and(|error| error == UNREACHABLE)
     }
 
     /// A node need not have a name.
@@ -220,6 +236,7 @@ impl Member {
         let answered = match &self.own {
             Ok(own) if own.not_ready.is_empty() => "ready".to_owned(),
             Ok(own) => format!("not ready: {}", own.not_ready),
+            Err(_) if self.is_only_out_of_reach() => "not reachable from here".to_owned(),
             Err(error) => error.clone(),
         };
         match &self.listed.gossip {
@@ -448,5 +465,18 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
         assert!(warning.contains("1 (node-1) takes 90ms") && warning.contains("heartbeat of 150 ms"), "{warning}");
         assert!(warning.ends_with("set --heartbeat-ms to at least 180 on every node"), "{warning}");
         assert_eq!(slow_disk(&members[0], &members[..1]), None);
+    }
+
+    #[test]
+    fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_answers() {
+        let judged = |is_out_of_reach, liveness| {
+            let servers = vec![heard_of(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
+            let mut members = combine(&[answer(servers, vec![])], &BTreeMap::new());
+            members[0].is_out_of_reach = is_out_of_reach;
+            verdict(&members)
+        };
+        let wanted = "The cluster is well: node-1 (1) leads, 1 of 2 nodes ready, 1 alive and not reachable from here.";
+        assert_eq!(judged(true, Liveness::Alive), (true, wanted.to_owned()));
+        assert!(!judged(true, Liveness::Dead).0 && !judged(false, Liveness::Alive).0);
     }
 }

@@ -18,6 +18,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -61,6 +62,8 @@ pub struct Client {
     hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
     trace: Option<Context>,
+    /// The id of the cluster that the server must belong to.
+    cluster: Option<AsciiMetadataValue>,
 }
 
 /// The offsets of produced records: `first_offset..first_offset + count`.
@@ -131,7 +134,7 @@ impl Client {
         let log = LogClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(Client { log, admin, options, hints: None, trace: None })
+        Ok(Client { log, admin, options, hints: None, trace: None, cluster: None })
     }
 
     /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
@@ -140,9 +143,18 @@ impl Client {
         Client { trace: span, ..self }
     }
 
-    /// Adds the headers of W3C Trace Context.
+    /// The same client, whose calls a server of another cluster refuses. A connection opens again by itself, and
+    /// another process may have the address by then.
+    pub(crate) fn of_cluster(self, id: Option<&str>) -> Client {
+        Client { cluster: id.and_then(|id| id.parse().ok()), ..self }
+    }
+
+    /// Adds the expected cluster, and the headers of W3C Trace Context.
     fn request<Q>(&self, request: Q) -> Request<Q> {
         let mut request = Request::new(request);
+        if let Some(id) = &self.cluster {
+            request.metadata_mut().insert(seedlog_api::CLUSTER, id.clone());
+        }
         if let Some(span) = &self.trace {
             for (name, value) in [(TRACEPARENT, &*span.traceparent()), (TRACESTATE, span.tracestate())] {
                 // The context has only printable characters, unless the application filled it with others.
@@ -242,7 +254,8 @@ impl Client {
     pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
         let mut log = self.log.clone();
         let (sender, requests, results) = produce_stream::requests(&self.options, self.trace.clone());
-        let answers = within(self.options.response_timeout, self.hinted(log.produce_stream(requests))).await?;
+        let answers =
+            within(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await?;
         Ok((sender, results.answered_by(answers)))
     }
 

@@ -83,6 +83,7 @@ impl Error {
                 error,
                 ApiError::NoLeader
                     | ApiError::NotReady { .. }
+                    | ApiError::OtherCluster { .. }
                     | ApiError::Starting { .. }
                     | ApiError::BeingRepaired { .. }
                     | ApiError::ShuttingDown

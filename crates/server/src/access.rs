@@ -19,12 +19,14 @@ impl Service {
     /// Checks that there is a log of this name, and that the caller may do this with it.
     pub(crate) fn may(&self, action: Action, log: &str) -> Result<(), ApiError> {
         self.check(&[action], log)?;
+        self.check_cluster()?;
         default_log(log)
     }
 
     /// Checks that there is a log of this name, and that the caller may do anything at all with it.
     pub(crate) fn may_see(&self, log: &str) -> Result<(), ApiError> {
         self.check(&ANY, log)?;
+        self.check_cluster()?;
         default_log(log)
     }
 

@@ -55,7 +55,8 @@ struct Grpc {
 
 impl Grpc {
     fn called_by<M>(&self, request: &Request<M>) -> Service {
-        self.service.called_by(request.extensions().get())
+        let cluster = request.metadata().get(seedlog_api::CLUSTER).and_then(|id| id.to_str().ok());
+        self.service.called_by(request.extensions().get()).expecting(cluster)
     }
 
     fn begin<M>(&self, method: Method, request: &Request<M>) -> (Service, Call) {

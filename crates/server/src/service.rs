@@ -6,6 +6,7 @@ use crate::limits::Limits;
 use crate::program::Program;
 use crate::stopping::Stopping;
 use crate::traffic::Traffic;
+use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
 use seedlog_raft::Node;
@@ -34,6 +35,8 @@ pub type Gossip = Box<dyn Fn() -> Heard + Send + Sync>;
 pub struct Service {
     shared: Arc<Shared>,
     caller: Caller,
+    /// The cluster that the caller expects, if it is not this one.
+    other_cluster: Option<Arc<str>>,
     /// The call for which this value was made, if the node traces.
     trace: Option<Arc<trace::Call>>,
 }
@@ -83,7 +86,7 @@ impl Service {
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
-        Service { shared: Arc::new(shared), caller: Caller::default(), trace: None }
+        Service { shared: Arc::new(shared), caller: Caller::default(), other_cluster: None, trace: None }
     }
 
     /// Adds what only the program knows. Call it before the first clone.
@@ -101,7 +104,26 @@ impl Service {
     /// The same API for `caller`. Without an access control list, everyone may call everything; with one, an unknown
     /// caller may call nothing.
     pub(crate) fn called_by(&self, caller: Option<&Caller>) -> Service {
-        Service { shared: self.shared.clone(), caller: caller.cloned().unwrap_or_default(), trace: None }
+        Service {
+            shared: self.shared.clone(),
+            caller: caller.cloned().unwrap_or_default(),
+            other_cluster: None,
+            trace: None,
+        }
+    }
+
+    /// The same API for a caller that may name the cluster that it expects.
+    pub(crate) fn expecting(self, cluster: Option<&str>) -> Service {
+        let other = cluster.filter(|id| u128::from_str_radix(id, 16) != Ok(self.cluster_id()));
+        // The answer does not repeat a very long text.
+        Service { other_cluster: other.map(|id| format!("{id:.64}").into()).or(self.other_cluster), ..self }
+    }
+
+    /// # Errors
+    /// If the caller expects another cluster.
+    pub(crate) fn check_cluster(&self) -> Result<(), ApiError> {
+        let Some(expected) = &self.other_cluster else { return Ok(()) };
+        Err(ApiError::OtherCluster { expected: expected.to_string(), found: format!("{:032x}", self.cluster_id()) })
     }
 
     /// The addresses of the nodes for this caller, if it comes from outside: it has called this node at one of them.

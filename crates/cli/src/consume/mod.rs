@@ -251,7 +251,7 @@ async fn copy(
                         last + 1,
                         kept.start
                     ),
-                    _ => format!("; `--from {}` continues from here", last + 1),
+                    _ => format!("; in the same cluster, `--from {}` continues from here", last + 1),
                 };
                 Failure::new(format!("{addr}: no more records: {why}{hint}"))
             }

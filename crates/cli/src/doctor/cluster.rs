@@ -44,8 +44,14 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let mut report = Report::default();
     let own = connection.tls.tls_cert.iter().chain(&connection.tls.tls_ca).map(|path| &**path);
     report.add(None, certificates::expiring(own));
-    let first = match connect::server(connection).await {
-        Ok(first) => first,
+    let first = match connect::answering(connection).await {
+        Ok(mut found) => {
+            let advice =
+                "name only the nodes of one cluster; a node joins another cluster only with an empty data directory";
+            let mixed = connect::check_one_cluster(&found).err();
+            report.add(None, mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
+            found.remove(0)
+        }
         Err(failure) if failure.exit_code() == USAGE => return Err(failure),
         Err(failure) if failure.is_refusal() => {
             let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and the \
@@ -102,7 +108,7 @@ async fn ask(
         Ok(client) => client.diagnose(with_details).await,
         Err(error) => return Err(Failure::new(error)),
     };
-    let is_first = first.members.servers.iter().any(|server| server.id == member.listed.id && status::is_own(server));
+    let is_first = first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server));
     if let (Err(error), true) = (&answer, is_first && first.addr != *advertised)
         && is_unreachable(error)
     {

@@ -23,3 +23,37 @@ fn a_second_node_with_one_name_is_refused_and_a_member_can_get_another_name() {
     let node = start("renamed");
     within(SOON, || matches!(&members(&node.rpc)[..], [only] if only["name"] == "renamed").then_some(()));
 }
+
+#[test]
+fn a_command_refuses_the_servers_of_two_clusters() {
+    let nodes = [(); 2].map(|()| Node::start_with(&[]));
+    let both = format!("{},{}", nodes[0].rpc, nodes[1].rpc);
+    // On a busy machine, the second answer may come too late.
+    let says = |command, wanted| {
+        let output = run(&[command, "--addr", &both], b"");
+        (!output.status.success() && text(&[output.stdout, output.stderr].concat()).contains(wanted)).then_some(())
+    };
+    within(SOON, || says("produce", "the servers are of different clusters"));
+    within(SOON, || says("doctor", "OTHER_CLUSTER"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_neither_reads_nor_writes_when_another_cluster_has_taken_the_address() {
+    let port = free_ports().0.to_string();
+    let start = || Node::start_with(&["--rpc-port", &port]);
+    let node = start();
+    // The clients do not ask for the members again before their next call.
+    let options =
+        ClusterOptions { call_timeout: Duration::from_secs(2), refresh_every: SOON, ..ClusterOptions::default() };
+    let [reader, writer] = [(); 2].map(|()| Cluster::connect_with([&node.rpc], options.clone()).unwrap());
+    reader.ready(SOON).await.unwrap();
+    writer.ready(SOON).await.unwrap();
+    node.kill();
+    let node = start();
+    must(&["produce", "--addr", &node.rpc], b"foreign\n");
+
+    let read = reader.tail(Start::Offset(0)).next().await.unwrap_err().to_string();
+    let written = writer.produce(Record::default()).await.unwrap_err().to_string();
+    assert!(read.contains("another cluster") && written.contains("another cluster"), "{read}; {written}");
+    assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"foreign\n");
+}

@@ -67,7 +67,7 @@ impl Events {
         loop {
             let line = self.line();
             match line.split_once(": ") {
-                Some(("id", id)) => event.id = Some(id.parse().unwrap()),
+                Some(("id", id)) => event.id = Some(id.split_once('@').unwrap().0.parse().unwrap()),
                 Some(("event", name)) => event.name = Some(name.to_owned()),
                 Some(("data", data)) => event.data = serde_json::from_str(data).unwrap(),
                 None if line.is_empty() && !event.data.is_null() => return event,
@@ -102,7 +102,11 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
     drop(events);
 
     produce(&node, "c");
-    let mut again = Events::open(&node, "values=text", "Last-Event-ID: 1\r\n");
+    let last_event = format!("Last-{}\r\n", Events::open(&node, "offset=1", "").line().replace("id:", "Event-ID:"));
+    let request = format!("GET /v1/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}Connection: close\r\n\r\n");
+    let elsewhere = Node::start_with(&[]).http(request.as_bytes());
+    assert_eq!((elsewhere.status, elsewhere.error()["reason"].as_str()), (412, Some("OTHER_CLUSTER")));
+    let mut again = Events::open(&node, "values=text", &last_event);
     assert_eq!(again.next().data["value_text"], "c");
     // An offset past the log's end: the node waits for the record.
     let mut later = Events::open(&node, "offset=3", "");

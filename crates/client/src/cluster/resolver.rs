@@ -195,7 +195,7 @@ impl Resolver {
         let Some(address) = best else { return Err(Error::NoServer { why: known.no_server() }) };
         let client = self.shared.client(&mut known, &address);
         let client = client.map_err(|bad| Error::NoServer { why: bad.to_string() })?;
-        Ok(Picked { address, client })
+        Ok(Picked { address, client: client.of_cluster(known.cluster_id.as_deref()) })
     }
 }
 

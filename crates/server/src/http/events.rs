@@ -1,5 +1,6 @@
-//! `/v1/tail`: a consume stream as server-sent events. Each record is one event whose id is the record's offset, so a
-//! client that reconnects with Last-Event-ID, as browsers do, continues after the last record it received.
+//! `/v1/tail`: a consume stream as server-sent events. Each record is one event with the id `OFFSET@CLUSTER`. A client
+//! that reconnects with Last-Event-ID, as browsers do, continues after the last record it received, or gets an error
+//! from another cluster.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -8,6 +9,7 @@ use super::query::{Query, number};
 use super::records::RecordOut;
 use crate::call::{Answers, Call};
 use crate::consume_stream::consume_stream;
+use crate::servers::shown_cluster_id;
 use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -26,17 +28,18 @@ const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// The `call` ends with the stream of events.
 pub fn tail(
-    service: Service,
+    mut service: Service,
     query: &Query,
     headers: &HeaderMap,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
     let as_text = query.values_as_text()?;
     let mut request = query.start()?;
-    if let Some(seen) = last_event_id(headers)? {
+    if let Some((seen, cluster)) = last_event_id(headers)? {
+        service = service.expecting(Some(&cluster));
         request = ConsumeRequest { offset: seen + 1, ..ConsumeRequest::default() };
     }
-    let node = service.node().clone();
+    let (node, cluster) = (service.node().clone(), shown_cluster_id(service.cluster_id()));
     // First, because it checks whether the caller may read.
     let events = consume_stream(service, request.clone())?;
     if request.start() == Start::Offset {
@@ -47,17 +50,17 @@ pub fn tail(
         }
     }
     let events = Answers::new(events, call.take());
-    let events = events.map(move |answer| Ok::<_, Infallible>(event(answer, as_text)));
+    let events = events.map(move |answer| Ok::<_, Infallible>(event(answer, &cluster, as_text)));
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY));
     // Without this header, nginx holds the events back until its buffer is full.
     Ok(([("x-accel-buffering", "no")], events).into_response())
 }
 
-fn event(answer: Result<ConsumeResponse, ApiError>, as_text: bool) -> Event {
+fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool) -> Event {
     match answer {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            let id = record.offset.to_string();
+            let id = format!("{}@{cluster}", record.offset);
             Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
@@ -68,13 +71,15 @@ fn json(shown: &impl Serialize) -> String {
     serde_json::to_string(shown).expect("strings and numbers always encode")
 }
 
-/// The offset of the last event that the client received. A client that received none sends an empty header.
-pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
+/// The offset and the cluster of the last event that the client received. A client that received none sends an empty
+/// header.
+pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<(u64, String)>, Failure> {
     let Some(given) = headers.get("last-event-id").filter(|given| !given.is_empty()) else { return Ok(None) };
     let given = String::from_utf8_lossy(given.as_bytes()).into_owned();
     let max = u64::MAX - 1;
-    match number::<u64>(&given).filter(|seen| *seen <= max) {
-        Some(seen) => Ok(Some(seen)),
+    let (offset, cluster) = given.split_once('@').unwrap_or_default();
+    match number::<u64>(offset).filter(|seen| *seen <= max) {
+        Some(seen) => Ok(Some((seen, cluster.to_owned()))),
         None => Err(Failure::LastEventId { given, max }),
     }
 }
@@ -93,10 +98,10 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        assert_eq!(parsed(b"18446744073709551614").ok(), Some(Some(u64::MAX - 1)));
-        for bad in [&b"18446744073709551615"[..], b"-1", b"+1", b"one", b"1.0", b"\xff"] {
+        assert_eq!(parsed(b"18446744073709551614@c").ok(), Some(Some((u64::MAX - 1, "c".to_owned()))));
+        for bad in [&b"18446744073709551615@c"[..], b"-1@c", b"+1@c", b"one@c", b"1", b"\xff"] {
             let message = parsed(bad).unwrap_err().to_string();
-            assert!(message.contains("it must be an offset"), "{message}");
+            assert!(message.contains("it must be the id of an event"), "{message}");
         }
     }
 }

@@ -22,7 +22,9 @@ pub enum Failure {
     Body(#[from] BadBody),
     #[error(transparent)]
     Query(#[from] BadQuery),
-    #[error("the header Last-Event-ID is {given:?}, it must be an offset: a whole number from 0 to {max}")]
+    #[error(
+        "the header Last-Event-ID is {given:?}, it must be the id of an event: an offset up to {max}, @, and a cluster id"
+    )]
     LastEventId { given: String, max: u64 },
     #[error("the body has {bytes} bytes or more, the limit is {MESSAGE_BYTES_MAX}")]
     BodyTooLarge { bytes: u64 },
@@ -192,7 +194,7 @@ fn status_of(error: &ApiError) -> StatusCode {
         ApiError::Fenced { .. } | ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. } => {
             StatusCode::PRECONDITION_FAILED
         }
-        ApiError::ProducerForgotten { .. } => StatusCode::PRECONDITION_FAILED,
+        ApiError::ProducerForgotten { .. } | ApiError::OtherCluster { .. } => StatusCode::PRECONDITION_FAILED,
         ApiError::NotAVoter { .. } | ApiError::LastVoter { .. } => StatusCode::PRECONDITION_FAILED,
         ApiError::ChangeInProgress | ApiError::ChangeRefused { .. } => StatusCode::PRECONDITION_FAILED,
         ApiError::NoLeader | ApiError::NotReady { .. } | ApiError::Starting { .. } => StatusCode::SERVICE_UNAVAILABLE,
@@ -213,7 +215,8 @@ fn facts_of(error: &ApiError) -> Map<String, Value> {
     map.insert("reason".to_owned(), Value::from(reason));
     for (name, fact) in facts {
         // A name and an id stay strings even if they consist of digits.
-        let number = fact.parse::<u64>().ok().filter(|_| !matches!(name.as_str(), "id" | "name" | "what" | "field"));
+        let is_text = matches!(name.as_str(), "id" | "name" | "what" | "field" | "cluster" | "expected_cluster");
+        let number = fact.parse::<u64>().ok().filter(|_| !is_text);
         map.insert(name, number.map_or_else(|| Value::from(fact), Value::from));
     }
     map

@@ -103,6 +103,7 @@ mod tests {
             ApiError::SequenceTooOld { sequence: 0, expected: 0 }.into(),
             ApiError::SequenceGap { sequence: 0, expected: 0 }.into(),
             ApiError::ProducerForgotten { known_end: 0, forgotten_end: 0, log_end: 0 }.into(),
+            ApiError::OtherCluster { expected: text(), found: text() }.into(),
             ApiError::NoLeader.into(),
             ApiError::NotReady { what: text() }.into(),
             ApiError::Starting { what: text() }.into(),
@@ -134,7 +135,7 @@ mod tests {
                     ApiError::BatchTooLarge { .. } | ApiError::EmptyRequest | ApiError::RecordAndRecords => {}
                     ApiError::Malformed { .. } | ApiError::ExpectedOffset { .. } | ApiError::Fenced { .. } => {}
                     ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. } | ApiError::NoLeader => {}
-                    ApiError::ProducerForgotten { .. } => {}
+                    ApiError::ProducerForgotten { .. } | ApiError::OtherCluster { .. } => {}
                     ApiError::Starting { .. } | ApiError::BeingRepaired { .. } | ApiError::ShuttingDown => {}
                     ApiError::NotReady { .. } | ApiError::OutcomeUnknown | ApiError::DiskFull { .. } => {}
                     ApiError::BadServerId { .. } | ApiError::UnknownServer { .. } | ApiError::NotAVoter { .. } => {}

@@ -82,4 +82,6 @@ fn a_node_that_gossips_with_another_cluster_is_found() {
     let _other = start(1, &["--start-join-addrs", &format!("127.0.0.1:{}", port + 1)]);
     let wanted = Found::from([found("node-1", "OTHER_CLUSTER")]);
     within(SOON, || (doctor(&["--addr", &one.rpc]) == wanted).then_some(()));
+    let status = crate::node::run(&["status", "--addr", &one.rpc], b"");
+    assert!(!status.status.success() && crate::node::text(&status.stdout).contains("belongs to another cluster"));
 }
