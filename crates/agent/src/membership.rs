@@ -19,7 +19,8 @@ pub async fn follow_addresses(addresses: Addresses, cluster_id: u128, mut seen: 
             addresses.set(known.member.node_id, &known.member.rpc_addr);
         }
         // Also those of dead nodes, which may only be cut off.
-        member_ips::set(ours().map(|known| known.member.gossip_addr.ip()));
+        let all = ours().filter(|known| known.is_alive()).chain(ours().filter(|known| !known.is_alive()));
+        member_ips::set(all.map(|known| (known.member.rpc_addr.clone(), known.member.gossip_addr.ip())));
         if seen.changed().await.is_err() {
             return;
         }

@@ -11,6 +11,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// A stop that takes longer waits for a disk that hangs. Kubernetes kills the process after 30 s.
+const STOP_MAX: Duration = Duration::from_secs(18);
+
 /// Starts the node. Returns none if a signal comes first: a node may wait long for a cluster to join.
 pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent>, StartError> {
     Agent::start_unless(config, Arc::new(RealDisk::new()), signals.next()).await
@@ -46,8 +49,13 @@ pub async fn run(
             Failure::new(format!("{what}: {error}"))
         })?,
         () = signals.next() => tell("WARN", "stopped at once: acknowledged records are safe, others may be lost"),
+        () = clock::sleep(STOP_MAX) => {
+            let advice = "its disk may hang. Acknowledged records are safe";
+            return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));
+        }
     }
-    match ended {
+    // The last write of a stopping node can fail, too.
+    match ended.or_else(|| agent.node().stop_reason().map(Ok)) {
         None | Some(Ok(StopReason::Shutdown)) => Ok(ExitCode::SUCCESS),
         Some(Ok(StopReason::Failed(why))) => Err(Failure::new(format!("the node has stopped: {why}"))),
         Some(Err(failure)) => Err(failure),

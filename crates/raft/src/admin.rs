@@ -49,8 +49,8 @@ impl Node {
 
     /// The free space of the data directory's file system. `None` if the file system does not report it, or if the disk
     /// is stalled.
-    pub async fn disk_free_bytes(&self) -> Option<u64> {
-        self.disk_space().recent().await
+    pub fn disk_free_bytes(&self) -> Option<u64> {
+        self.disk_space().recent()
     }
 
     /// Sets the fence. The log refuses producers with an older token, and if `fence.required`, producers without a

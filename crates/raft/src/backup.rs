@@ -20,11 +20,12 @@ impl Node {
     /// applied.
     ///
     /// # Errors
-    /// If the node stops.
+    /// If the node stops, or if the cluster has removed it.
     pub async fn backup_end(&self) -> Result<(u64, bool), ReadError> {
         let (applied, is_confirmed) = match self.linearize().await {
             Ok(applied) => (applied, true),
             Err(error @ ReadError::Stopped(_)) => return Err(error),
+            Err(error) if self.is_removed() => return Err(error),
             Err(_) => (self.progress().now(), false),
         };
         Ok((applied.last.map_or(0, |last| last.index + 1), is_confirmed))

@@ -76,6 +76,8 @@ pub(crate) struct Inner {
     pub level_proposed: AtomicU32,
     pub sync_latency: SyncLatency,
     pub pristine: bool,
+    /// Wakes the callers of [`Node::out_of_service`].
+    pub is_out_of_service: watch::Sender<bool>,
     pub own_membership: OwnMembership,
     pub tail_lost: TailLost,
     pub repaired: Option<usize>,

@@ -137,7 +137,7 @@ impl Node {
                 Err(refused) => Err(refused),
             };
             // With a stalled disk, this node may not learn of its successor for a long time.
-            let is_stuck = leading == Leading::ThisNode && self.disk_works().is_err();
+            let is_stuck = (leading == Leading::ThisNode && self.disk_works().is_err()) || self.is_removed();
             match applied {
                 Err(ProduceError::NotLeader { .. }) if clock::now() < deadline && !is_stuck => tried = Some(leading),
                 applied => return applied,
@@ -155,8 +155,8 @@ impl Node {
         self.check_running()?;
         let leader = match leading {
             Leading::ThisNode => return self.propose_here(call, command, payload).await,
-            Leading::OtherNode(leader) => leader,
-            Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
+            Leading::OtherNode(leader) if !self.is_removed() => leader,
+            Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
         };
         let reserved = Reserved::new(Some(self.admit(command, &payload).await?), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();

@@ -28,7 +28,7 @@ pub enum Unready {
         voters: usize,
         missing: Vec<String>,
     },
-    /// The writer has waited for the disk for longer than `longest`.
+    /// The writer, or the measurement of the free space, has waited for the disk for longer than `longest`.
     DiskStalled {
         longest: Duration,
     },
@@ -121,11 +121,31 @@ impl Node {
         }
     }
 
+    /// Returns when the node is not ready for a reason that [lasts](Unready::is_lasting). A reader must not wait for
+    /// new records here, because the cluster may go on without this node.
+    pub async fn out_of_service(&self) -> Unready {
+        let mut flag = self.inner.is_out_of_service.subscribe();
+        loop {
+            // The channel cannot close, because this node has the sender.
+            let _ = flag.wait_for(|is_out| *is_out).await;
+            match self.why_not_ready().filter(Unready::is_lasting) {
+                Some(why) => return why,
+                // The flag is set once for each heartbeat.
+                None => clock::sleep(self.config().heartbeat).await,
+            }
+        }
+    }
+
+    /// Whether another node has told this one that the cluster has removed it.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.inner.own_membership.is_removed.load(Ordering::Relaxed)
+    }
+
     /// # Errors
-    /// If the writer waits for the disk for so long that this node should not lead.
+    /// If the node waits for the disk for so long that this node should not lead.
     pub(crate) fn disk_works(&self) -> Result<(), Unready> {
         let longest = self.config().disk_operation_max();
-        let is_stalled = self.log_store().shared().is_disk_stalled(longest);
+        let is_stalled = self.log_store().shared().is_disk_stalled(longest) || self.disk_space().is_stalled(longest);
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
     }
 
@@ -140,7 +160,7 @@ impl Node {
         let seen = metrics.borrow_watched();
         let leader = self.leader_heard(&seen);
         let leads = seen.state == ServerState::Leader;
-        if !leads && leader.is_none() && self.inner.own_membership.is_removed.load(Ordering::Relaxed) {
+        if !leads && leader.is_none() && self.is_removed() {
             return Some(Unready::Removed { node_id: seen.id });
         }
         if let Err(stalled) = self.disk_works() {
@@ -246,6 +266,8 @@ pub async fn follow(node: Node) {
     let following = async {
         loop {
             let has_asked = look(&node).await;
+            let is_out = node.why_not_ready().is_some_and(|why| why.is_lasting());
+            node.inner.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
             // With the time that the answers take, this is less than `silence_max`.
             clock::sleep(if has_asked { node.config().patience() / 2 } else { node.config().heartbeat }).await;
         }

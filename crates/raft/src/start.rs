@@ -137,6 +137,7 @@ impl Node {
                 level_proposed: AtomicU32::new(0),
                 sync_latency,
                 pristine: past.is_empty() && !config.bootstrap,
+                is_out_of_service: watch::channel(false).0,
                 own_membership,
                 tail_lost: TailLost::new(tail_lost_file, past.is_tail_lost),
                 repaired,
@@ -161,6 +162,7 @@ fn spawn_tasks(node: &Node) {
     drop(spawn(scrub::follow(node.clone())));
     drop(spawn(tail_recovery::follow(node.clone())));
     drop(spawn(ready::follow(node.clone())));
+    spawn_until_stopped(&node.inner.stop, node.disk_space().clone().probe());
 }
 
 /// What the node's disk says about its past.

@@ -15,6 +15,8 @@ pub mod buggify;
 #[cfg(not(madsim))]
 pub mod client_memory;
 pub mod clock;
+#[cfg(not(madsim))]
+mod dial;
 pub mod disk;
 pub mod followed_files;
 pub mod histogram;

@@ -25,7 +25,7 @@ impl Service {
                 let waited = clock::timeout(wait, async {
                     seedlog_runtime::select! {
                         () = self.stopping().wait() => Err(ApiError::ShuttingDown),
-                        () = self.wait_for(asked, &request) => Ok(()),
+                        waited = self.while_in_service(self.wait_for(asked, &request)) => waited,
                     }
                 });
                 // After the wait, with or without a new record, the read below gives the current answer.
@@ -37,6 +37,14 @@ impl Service {
                 }
             }
             answer => answer,
+        }
+    }
+
+    /// Waits for `appended`, unless new records may never reach this node: the client then asks another one.
+    pub(crate) async fn while_in_service(&self, appended: impl Future<Output = ()>) -> Result<(), ApiError> {
+        seedlog_runtime::select! {
+            () = appended => Ok(()),
+            why = self.node().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
         }
     }
 

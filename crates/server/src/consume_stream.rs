@@ -5,7 +5,8 @@
 //! the stream waits until an entry is applied. It does not poll.
 //!
 //! The stream ends only with an error: OUT_OF_RANGE with the new start if a trim removed the next record, and
-//! UNAVAILABLE when the node stops. An offset past the end is no error: the stream waits until the log reaches it.
+//! UNAVAILABLE when the node stops or is out of service. An offset past the end is no error: the stream waits until the
+//! log reaches it.
 
 use crate::consume::{Shape, check, is_overtaken, start_time_ms};
 use crate::service::Service;
@@ -93,7 +94,7 @@ impl Tail {
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
             if self.service.node().range().1 <= from && !buggify!("woken_for_nothing") {
-                self.service.node().wait_for(from).await;
+                self.service.while_in_service(self.service.node().wait_for(from)).await?;
             }
             // The access control list may have changed since the stream began.
             self.service.may(Action::Consume, &self.request.log)?;
@@ -124,7 +125,8 @@ impl Tail {
             if !offsets.is_empty() {
                 return Ok(offsets.start);
             }
-            self.service.node().wait_for_time(offsets.end, start_time_ms(&self.request)).await;
+            let appended = self.service.node().wait_for_time(offsets.end, start_time_ms(&self.request));
+            self.service.while_in_service(appended).await?;
         }
     }
 }

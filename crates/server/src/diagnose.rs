@@ -9,6 +9,10 @@ use seedlog_api::v1::{
 use seedlog_auth::Action;
 use seedlog_raft::{Node, SyncLatency, Unready};
 use seedlog_runtime::{blocking, clock};
+use std::time::Duration;
+
+/// A disk that hangs must not hide the other findings.
+const FILES_READ_WITHIN: Duration = Duration::from_secs(3);
 
 impl Service {
     /// # Errors
@@ -29,7 +33,11 @@ impl Service {
         let mut answer = DiagnoseResponse { findings: findings(self.node()), ..DiagnoseResponse::default() };
         if let Some(program) = self.program() {
             let looking = program.clone();
-            answer.findings.extend(blocking(move || looking.findings()).await);
+            let found = clock::timeout(FILES_READ_WITHIN, blocking(move || looking.findings())).await;
+            answer.findings.extend(found.unwrap_or_else(|_| {
+                let what = format!("the node could not read its files within {FILES_READ_WITHIN:?}");
+                vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk, and what the kernel logs about it")]
+            }));
             answer.settings = program.settings();
             if request.with_details {
                 answer.log_lines = program.log_lines();

@@ -26,7 +26,7 @@ impl Service {
         let why_not_ready = self.node().why_not_ready();
         let mut servers = servers(&status, self.cluster_id(), self.rpc_addr());
         let SyncLatency { heartbeat, sync } = self.node().sync_latency();
-        let disk_free_bytes = self.node().disk_free_bytes().await;
+        let disk_free_bytes = self.node().disk_free_bytes();
         let least = self.node().sync_latency().heartbeat_least().unwrap_or_default();
         for server in &mut servers {
             if server.id == shown_id(status.node_id) {

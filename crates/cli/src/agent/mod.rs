@@ -20,7 +20,8 @@ use crate::output::{self, Output};
 use crate::signals::Signals;
 use clap::ArgMatches;
 use error::BadSetting;
-use seedlog_agent::{Agent, StartError};
+use seedlog_agent::{Agent, Config, StartError};
+use seedlog_runtime::clock;
 use serde_json::json;
 pub use settings::{Settings, machine_name};
 use std::path::Path;
@@ -44,7 +45,10 @@ pub async fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Outp
         return print::print(&settings.shown, format);
     }
     let mut signals = Signals::install()?;
-    let mut config = settings.config().await?;
+    let mut config = seedlog_runtime::select! {
+        config = resolved_config(&settings) => config?,
+        () = signals.next() => return Ok(ExitCode::SUCCESS),
+    };
     let telemetry = settings.telemetry.start(&mut config).await?;
     let node = Node::new(&config, Some(&settings.security))?;
     config.program = Some(Running::start(node, print::settings(&settings.shown), logs));
@@ -57,6 +61,23 @@ pub async fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Outp
     });
     let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };
     telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(READY_WITHIN), say_ready)).await
+}
+
+/// The node's configuration. Waits for host names that do not resolve yet: at boot, the name service may be late.
+async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
+    let mut next_warning = clock::now();
+    loop {
+        match settings.config().await {
+            Err(error @ BadSetting::NoAddress { .. }) => {
+                if clock::now() >= next_warning {
+                    tracing::warn!("{error}; the node starts as soon as this name has an address");
+                    next_warning = clock::now() + READY_WITHIN;
+                }
+                clock::sleep(Duration::from_secs(1)).await;
+            }
+            config => return config,
+        }
+    }
 }
 
 fn say_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) -> Result<(), Failure> {

@@ -1,6 +1,8 @@
 //! Starts that fail: each error names the cause, the place and what to do, and the directory stays unchanged.
 
+use crate::cluster::{signal, within};
 use crate::node::{Node, must, run, text};
+use crate::process::Process;
 use seedlog_log::atomic_file;
 use seedlog_runtime::disk::RealDisk;
 use std::collections::BTreeMap;
@@ -201,8 +203,15 @@ fn an_address_of_another_machine_is_told_apart() {
         &[&elsewhere[..], &join].concat(),
         &["192.0.2.1:8400", "does not have this address", "bind-addr: flag --bind-addr"],
     );
-    let output = start(&data, &["--bind-addr", "no-such-host.invalid:8401", "--http-addr", "none"]);
-    let stderr = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{stderr}");
-    assert!(stderr.contains("bind-addr no-such-host.invalid:8400 (flag --bind-addr): "), "{stderr}");
+}
+
+#[test]
+fn a_node_waits_for_the_name_service_and_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut agent = crate::node::seedlog(&["agent", "--bind-addr", "no-such-host.invalid:8401", "--data-dir"]);
+    let mut node = Process::start("agent", agent.arg(dir.path()));
+    let warning = "bind-addr no-such-host.invalid:8400 (flag --bind-addr): ";
+    within(crate::node::SOON, || node.log.read().contains(warning).then_some(()));
+    signal("-TERM", &node.child.id().to_string());
+    assert_eq!(node.child.wait().unwrap().code(), Some(0));
 }

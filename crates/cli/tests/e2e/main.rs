@@ -55,6 +55,7 @@ mod tail;
 mod tls;
 mod tools;
 mod traces;
+mod unreachable;
 mod v1;
 mod waiting;
 mod web_pages;

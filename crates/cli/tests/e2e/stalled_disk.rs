@@ -75,3 +75,32 @@ fn a_leader_whose_disk_stalls_takes_little_memory_says_so_and_hands_over_until_t
     within(SOON, || (readyz(stalled).0 == 200).then_some(()));
     must(&["produce", "--addr", &stalled.rpc], b"after\n");
 }
+
+/// The chosen process gets no answer about the free space, as from a network file system that hangs.
+const HANGING_STATVFS: &str = r#"
+#include <dlfcn.h>
+
+int statvfs(const char *path, void *found) {
+    while (is_chosen()) usleep(10000);
+    return ((int (*)(const char *, void *))dlsym(RTLD_NEXT, "statvfs"))(path, found);
+}
+"#;
+
+#[test]
+fn an_idle_leader_whose_file_system_hangs_hands_over_and_can_be_stopped() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Preloaded::start(dir.path(), &[STALLED_DISK, HANGING_STATVFS].concat(), &[]);
+    let stalled = cluster.leader(&cluster.nodes[0]).unwrap();
+    let other = cluster.nodes.iter().find(|node| node.rpc != stalled.rpc).unwrap();
+    cluster.choose(stalled, true);
+    within(SOON, || cluster.leader(other).filter(|leader| leader.rpc != stalled.rpc));
+    assert!(readyz(stalled).1.contains("DISK_STALLED"));
+    assert_eq!(stalled.curl("GET", "/metrics", "").status, 200);
+    assert!(stalled.curl("GET", "/v1/doctor", "").body.contains("the disk has not finished"));
+    must(&["produce", "--addr", &other.rpc], b"a\n");
+
+    let pid = stalled.pid();
+    let stalled = cluster.nodes.iter_mut().find(|node| node.pid() == pid).unwrap();
+    assert_eq!(stalled.terminate(), Some(1));
+    assert!(stalled.stderr().contains("did not stop within"));
+}

@@ -22,8 +22,9 @@ const AGE_MAX: Duration = Duration::from_millis(100);
 
 /// How old a measurement may be that is only shown.
 const RECENT: Duration = Duration::from_secs(60);
-/// A stalled disk must not delay an answer about the node.
-const MEASURED_WITHIN: Duration = Duration::from_millis(200);
+
+/// The pause between two probes.
+const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// The last part of the reserve is an eighth of it.
 const LAST_PART: u64 = 8;
@@ -33,6 +34,8 @@ pub struct DiskSpace {
     dir: PathBuf,
     reserve_bytes: u64,
     measured: Mutex<Option<Measurement>>,
+    /// When the running probe began.
+    probing: Mutex<Option<Instant>>,
     /// The space that is reserved for entries that may not be written yet.
     reserved_bytes: Arc<AtomicU64>,
 }
@@ -65,7 +68,14 @@ pub struct Full {
 
 impl DiskSpace {
     pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, reserve_bytes: u64) -> DiskSpace {
-        DiskSpace { disk, dir, reserve_bytes, measured: Mutex::new(None), reserved_bytes: Arc::default() }
+        DiskSpace {
+            disk,
+            dir,
+            reserve_bytes,
+            measured: Mutex::new(None),
+            probing: Mutex::new(None),
+            reserved_bytes: Arc::default(),
+        }
     }
 
     /// Measures the free space. Blocking. If the file system does not report it, the space counts as unlimited, and a
@@ -74,17 +84,27 @@ impl DiskSpace {
         self.measured().unwrap_or(u64::MAX)
     }
 
+    /// Measures the free space again and again. If the file system hangs, new entries wait for their reservation and
+    /// never reach the writer, so only this probe notices it.
+    pub async fn probe(self: Arc<DiskSpace>) {
+        loop {
+            *self.probing.lock().expect("no holder panics") = Some(clock::now());
+            let space = self.clone();
+            seedlog_runtime::blocking(move || space.measure()).await;
+            *self.probing.lock().expect("no holder panics") = None;
+            clock::sleep(PROBE_EVERY).await;
+        }
+    }
+
+    /// Whether the probe has waited for the disk for longer than `longest`.
+    pub fn is_stalled(&self, longest: Duration) -> bool {
+        self.probing.lock().expect("no holder panics").is_some_and(|since| since.elapsed() > longest)
+    }
+
     /// The free space as it was within the last minute. `None` if it is unknown.
-    pub async fn recent(self: &Arc<DiskSpace>) -> Option<u64> {
-        let last = *self.measured.lock().expect("no holder panics");
-        let free_bytes = match last.filter(|last| last.at.elapsed() < RECENT) {
-            Some(last) => Some(last.free_bytes),
-            None => {
-                let space = self.clone();
-                clock::timeout(MEASURED_WITHIN, seedlog_runtime::blocking(move || space.measure())).await.ok()
-            }
-        };
-        free_bytes.filter(|free_bytes| *free_bytes < u64::MAX)
+    pub fn recent(&self) -> Option<u64> {
+        let last = (*self.measured.lock().expect("no holder panics"))?;
+        (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
     }
 
     /// Measures the free space after a write. Blocking.

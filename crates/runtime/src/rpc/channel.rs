@@ -52,7 +52,11 @@ impl Dialer {
             return Ok(endpoint.connect_with_connector_lazy(crate::tls::Connector { tls, named }));
         }
         drop(named);
-        Ok(endpoint.connect_lazy())
+        #[cfg(not(madsim))]
+        let channel = endpoint.connect_with_connector_lazy(crate::dial::PlainConnector);
+        #[cfg(madsim)]
+        let channel = endpoint.connect_lazy();
+        Ok(channel)
     }
 
     pub fn has_tls(&self) -> bool {

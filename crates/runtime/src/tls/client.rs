@@ -177,11 +177,9 @@ impl Service<Uri> for Connector {
 }
 
 async fn connect(tls: &ClientTls, uri: &Uri, named: &Uri) -> io::Result<Explained> {
-    let host_of = |uri: &Uri| uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    let host = &host_of(named);
+    let host = &named.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
-    let socket = TcpStream::connect((host_of(uri), uri.port_u16().unwrap_or_default())).await?;
-    socket.set_nodelay(true)?;
+    let socket = crate::dial::dial(uri).await?;
     let explained = |error: io::Error| io::Error::new(error.kind(), to_client(&error, host, || tls.own_fault()));
     let stream = TlsConnector::from(tls.current()).connect(name, socket).await.map_err(explained)?;
     tls.check(&stream)?;

@@ -1,0 +1,47 @@
+//! Opens TCP connections. If the name of another node does not resolve, the connection goes to the IP address that
+//! gossip knows, so that a cluster can elect a leader while its name service fails.
+
+use crate::{clock, member_ips};
+use futures_util::future::BoxFuture;
+use hyper_util::rt::TokioIo;
+use std::io;
+use std::net::SocketAddr;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::net::{TcpStream, lookup_host};
+use tonic::codegen::http::Uri;
+use tower_service::Service;
+
+/// How long a node waits for the address of another node. A call between nodes has about a second.
+const LOOKUP_MAX: Duration = Duration::from_millis(100);
+
+pub async fn dial(uri: &Uri) -> io::Result<TcpStream> {
+    let address = uri.authority().map_or("", |authority| authority.as_str());
+    let found: Vec<SocketAddr> = match member_ips::of(address) {
+        None => lookup_host(address).await?.collect(),
+        Some(ip) => match clock::timeout(LOOKUP_MAX, lookup_host(address)).await {
+            Ok(Ok(found)) => found.collect(),
+            Ok(Err(_)) | Err(_) => vec![SocketAddr::new(ip, uri.port_u16().unwrap_or_default())],
+        },
+    };
+    let socket = TcpStream::connect(&found[..]).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+/// Opens the connections of a gRPC channel without TLS.
+pub struct PlainConnector;
+
+impl Service<Uri> for PlainConnector {
+    type Response = TokioIo<TcpStream>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<Self::Response>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        Box::pin(async move { dial(&uri).await.map(TokioIo::new) })
+    }
+}
