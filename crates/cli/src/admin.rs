@@ -68,7 +68,7 @@ pub struct Fence {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A limit that is not given stays as it is, and `none` removes a limit. The leader deletes whole segments, so records
+A limit that is not given stays as it is, and `none` removes a limit. For the size, whole segments count. Records
 may stay a little longer than the limits say, but are never deleted earlier. The command asks before it sets a
 limit that deletes records at once; a script needs --yes for such a limit.
 

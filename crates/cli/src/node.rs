@@ -5,7 +5,7 @@ use crate::logs::tell;
 use crate::signals::Signals;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;
-use seedlog_runtime::disk::RealDisk;
+use seedlog_runtime::disk::{RealDisk, ReservingDisk};
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -16,7 +16,11 @@ const STOP_MAX: Duration = Duration::from_secs(18);
 
 /// Starts the node. Returns none if a signal comes first: a node may wait long for a cluster to join.
 pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent>, StartError> {
-    Agent::start_unless(config, Arc::new(RealDisk::new()), signals.next()).await
+    // The last quarter of the reserve stays free, so that the node itself never fills the file system.
+    // A large reserve is meant for other programs: the node needs only enough for the records in flight.
+    let held = (config.reserve_bytes / 4 * 3).min(config.in_flight_bytes_max as u64 + (16 << 20));
+    let disk = ReservingDisk::new(Arc::new(RealDisk::new()), &config.data_dir, held);
+    Agent::start_unless(config, Arc::new(disk), signals.next()).await
 }
 
 /// Runs until the node stops or a signal comes. Calls `say_ready` once the node serves.

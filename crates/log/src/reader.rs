@@ -10,6 +10,10 @@ use crate::state::entry::{Entry, Kind};
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 
+/// A read ends early when it has passed so many bytes of entries without records, such as refused batches. The next
+/// read finds its first record by the index.
+const SKIPPED_BYTES_MAX: usize = 256 << 10;
+
 /// A record as the producer wrote it. This crate does not interpret `bytes`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
@@ -57,7 +61,7 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<Vec<Record>, ReadError> {
         let mut out: Vec<Record> = Vec::new();
-        let mut bytes = 0;
+        let (mut bytes, mut skipped) = (0, 0);
         let Some(segment) = self.segments.find(|segment| segment.first_offset <= from_offset)? else {
             return Err(ReadError::Trimmed { offset: from_offset, first_offset: self.first_offset_kept() });
         };
@@ -79,7 +83,8 @@ impl Reader {
                     return false;
                 }
                 if header.kind != Kind::Records || header.count == 0 {
-                    return true;
+                    skipped += FRAME_HEADER_BYTES + payload.len();
+                    return skipped < SKIPPED_BYTES_MAX;
                 }
                 // The payload decoded when it was appended, and its checksum matches, so it decodes again.
                 let batch = RecordBatch::decode(&payload).unwrap_or_default();
@@ -137,26 +142,24 @@ impl Reader {
         found.ok_or(ReadError::Purged { index, first_index: self.first_index() })
     }
 
-    /// The offset up to which retention allows a trim: segments go if all stores together exceed `bytes_max`, and if all
-    /// their records are before `aged_offset`. 0 means no limit. Only whole segments count, and never the newest one.
-    /// `None` if no segment can go.
+    /// The offset up to which retention allows a trim: `aged_offset`, or more if all stores together exceed `bytes_max`
+    /// (0 means no limit). For the size, only whole segments count, and never the newest one. The stores also contain
+    /// refused batches, which should not count and do.
     ///
     /// # Errors
     /// If the length of a file cannot be read.
-    pub fn retention_point(&self, bytes_max: u64, aged_offset: u64) -> Result<Option<u64>, ReadError> {
+    pub fn retention_point(&self, bytes_max: u64, aged_offset: u64) -> Result<u64, ReadError> {
         let segments = &self.segments.table().segments;
         let mut bytes_kept = if bytes_max == 0 { 0 } else { self.bytes()? };
-        let mut freed = None;
+        let mut point = aged_offset;
         for pair in segments.windows(2) {
-            let (oldest, next_offset) = (&pair[0], pair[1].first_offset);
-            let too_many = bytes_max > 0 && bytes_kept > bytes_max;
-            if !too_many && next_offset > aged_offset {
+            if bytes_kept <= bytes_max {
                 break;
             }
-            bytes_kept = bytes_kept.saturating_sub(if too_many { oldest.bytes } else { 0 });
-            freed = Some(next_offset);
+            bytes_kept = bytes_kept.saturating_sub(pair[0].bytes);
+            point = point.max(pair[1].first_offset);
         }
-        Ok(freed)
+        Ok(point)
     }
 
     /// Size of all stores, including the zeros written ahead.
@@ -188,6 +191,13 @@ impl Reader {
             |segment: &SegmentInfo| segment.first_offset <= first_offset && segment.first_index - 1 <= committed_index;
         let found = table.segments[1..].iter().rposition(suits);
         found.map(|at| self.segments.checkpoint_for_purge(&table, at + 1)).transpose()
+    }
+
+    /// Whether [`Reader::checkpoint_for_trim`] finds a checkpoint that purges the entry `from_index`. Reads no file.
+    pub fn can_purge(&self, from_index: u64, first_offset: u64, committed_index: u64) -> bool {
+        let later = &self.segments.table().segments[1..];
+        let next = later.get(later.partition_point(|segment| segment.first_index <= from_index));
+        next.is_some_and(|next| next.first_offset <= first_offset && next.first_index - 1 <= committed_index)
     }
 
     /// Index of the first entry.

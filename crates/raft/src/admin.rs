@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Sets the retention limits. The leader trims whole segments that exceed them.
+    /// Sets the retention limits. The leader trims the records that exceed them.
     ///
     /// # Errors
     /// If the command was not committed.

@@ -76,8 +76,10 @@ async fn apply(node: &Node) -> Result<(), TrimError> {
     let reader = node.log_store().reader().clone();
     let Applied { retention, aged_offset, .. } = node.progress().now();
     let point = blocking(move || reader.retention_point(retention.bytes_max, aged_offset)).await?;
-    let Some(offset) = point.filter(|offset| *offset > node.range().0) else { return Ok(()) };
-    let first_offset = node.trim(offset).await?;
+    if point <= node.range().0 {
+        return Ok(());
+    }
+    let first_offset = node.trim(point).await?;
     tracing::info!(first_offset, "trimmed by retention");
     Ok(())
 }

@@ -3,7 +3,7 @@
 
 use crate::error::TrimError;
 use crate::node::Node;
-use crate::storage::applied::Progress;
+use crate::storage::applied::{Applied, Progress};
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{CurrentSnapshot, Raft};
 use crate::types;
@@ -42,9 +42,17 @@ pub async fn follow(
     progress: Progress,
     freed: watch::Sender<u64>,
 ) {
-    let mut done = 0;
+    let (mut done, mut checked_index) = (0, 0);
     loop {
-        let applied = progress.wait_for(|applied| applied.first_offset > done).await;
+        // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
+        // batches.
+        let has_work = |applied: &Applied| {
+            let can_purge = |last: EntryId| {
+                last.index > checked_index && store.reader().can_purge(checked_index, applied.first_offset, last.index)
+            };
+            applied.first_offset > done || applied.last.is_some_and(can_purge)
+        };
+        let applied = progress.wait_for(has_work).await;
         let index = applied.last.map_or(0, |last| last.index);
         // An applied entry can reach this disk later. The checkpoint for the purge must come from durable entries.
         let mut metrics = raft.metrics();
@@ -65,7 +73,7 @@ pub async fn follow(
                 return;
             }
         }
-        done = applied.first_offset;
+        (done, checked_index) = (applied.first_offset, index);
         freed.send(done);
     }
 }

@@ -4,7 +4,7 @@ use crate::size::Size;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::clock;
-use seedlog_runtime::disk::{Disk as _, RealDisk};
+use seedlog_runtime::disk::{Disk as _, RealDisk, reserved_bytes};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::{Arc, Mutex, Weak};
@@ -50,7 +50,7 @@ impl History {
 async fn follow(history: Weak<History>, dir: std::path::PathBuf) {
     loop {
         let measured = dir.clone();
-        let free = seedlog_runtime::blocking(move || RealDisk::new().free_bytes(&measured)).await;
+        let free = seedlog_runtime::blocking(move || free_bytes(&measured)).await;
         let Some(history) = history.upgrade() else { return };
         if let Ok(free) = free {
             history.push(free);
@@ -60,10 +60,15 @@ async fn follow(history: Weak<History>, dir: std::path::PathBuf) {
     }
 }
 
+/// The free space as the node counts it: with the space that it holds.
+fn free_bytes(dir: &Path) -> std::io::Result<u64> {
+    Ok(RealDisk::new().free_bytes(dir)?.saturating_add(reserved_bytes(&RealDisk::new(), dir)))
+}
+
 /// Blocks.
 pub fn findings(dir: &Path, reserve: u64, history: Option<&History>) -> Option<Finding> {
     // A file system that does not report its free space counts as endless.
-    let free = RealDisk::new().free_bytes(dir).ok()?;
+    let free = free_bytes(dir).ok()?;
     judge(free, reserve, history.and_then(History::oldest))
 }
 

@@ -141,3 +141,23 @@ fn a_full_disk_takes_no_records_and_loses_none_until_there_is_room_again() {
     serves(&node, kept, end);
     has_all(&node, kept, end);
 }
+
+#[test]
+#[ignore = "mounts a small file system: ci/nightly runs it, as root"]
+fn a_node_starts_and_trims_on_a_disk_that_another_program_has_filled_to_the_last_byte() {
+    let mount = Mount::new();
+    let data = mount.dir.join("data");
+    let mut others = File::create(mount.dir.join("others")).unwrap();
+    let node = Node::start(&data);
+    let full = fill(&node, &mut others, 0);
+    let mut take_the_rest = || while others.write_all(&[0; 4096]).is_ok() {};
+    take_the_rest();
+    node.kill();
+    let node = Node::start(&data);
+    refuses(&node);
+    take_the_rest();
+    let kept = full - BATCH;
+    assert_eq!(post(&node, "/v1/trim", &json!({"first_offset": kept})), (200, json!({"first_offset": kept})));
+    has_all(&node, kept, full);
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+}

@@ -49,6 +49,7 @@ mod read_only;
 mod recover;
 mod servers;
 mod shell;
+mod space;
 mod stalled_disk;
 mod surprises;
 mod tail;

@@ -5,8 +5,8 @@
 //! one blank entry. So a follower also refuses them when only the last eighth of the reserve is left, and the leader
 //! treats it like an unreachable node until there is space. A leader itself appends one entry of some hundred bytes for
 //! each election that it wins, and the commands of administrators. The last eighth of the default reserve, 8 MiB, is
-//! enough for hours of elections. If another program fills the disk to its last byte, the next vote fails and the node
-//! stops.
+//! enough for hours of elections. [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from
+//! taking the reserve.
 
 use seedlog_log::WriteError;
 use seedlog_runtime::clock::{self, Instant};

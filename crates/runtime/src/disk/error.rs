@@ -1,4 +1,5 @@
-//! Adds the operation and the path to an I/O error. The kind stays the same, and the text keeps the errno.
+//! Adds the operation and the path to an I/O error. The text keeps the errno. The kind stays the same, except that an
+//! exceeded quota is a full disk.
 
 use std::fmt;
 use std::io;
@@ -25,7 +26,11 @@ impl std::error::Error for DiskError {
 }
 
 pub(super) fn named(operation: &'static str, path: &Path, cause: io::Error) -> io::Error {
-    io::Error::new(cause.kind(), DiskError { operation, path: path.to_owned(), cause })
+    let kind = match cause.kind() {
+        io::ErrorKind::QuotaExceeded => io::ErrorKind::StorageFull,
+        kind => kind,
+    };
+    io::Error::new(kind, DiskError { operation, path: path.to_owned(), cause })
 }
 
 /// A rename stays within one directory. With two, a power loss could show both names or none, in whatever order the

@@ -9,10 +9,12 @@ use std::sync::Arc;
 
 mod error;
 mod real;
+mod reserve;
 pub mod sim;
 
 pub use error::DiskError;
 pub use real::{RealDisk, fail_too_long_files, file_bytes_max, open_files_max, raise_open_files_max};
+pub use reserve::{ReservingDisk, reserved_bytes};
 pub use sim::SimDisk;
 
 /// How [`Disk::open`] treats an existing or missing file.
@@ -95,6 +97,10 @@ pub trait File: Send + Sync + 'static {
     /// Writes zeros from the end of the file up to `len`, so that later writes below `len` do not change its size.
     /// Never shrinks the file. Durable after the next `sync_data`.
     fn allocate(&self, len: u64) -> io::Result<()>;
+    /// Like [`File::allocate`], for a file that only holds space: the file system need not write the zeros.
+    fn reserve(&self, len: u64) -> io::Result<()> {
+        self.allocate(len)
+    }
     fn len(&self) -> io::Result<u64>;
 
     fn is_empty(&self) -> io::Result<bool> {

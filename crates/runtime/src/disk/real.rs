@@ -250,6 +250,20 @@ impl File for RealFile {
         Ok(())
     }
 
+    #[cfg(target_os = "linux")]
+    fn reserve(&self, len: u64) -> io::Result<()> {
+        use std::os::fd::AsRawFd as _;
+        let end = self.len()?;
+        if end >= len {
+            return Ok(());
+        }
+        // SAFETY: the call takes an open file and numbers, and touches no memory of this process.
+        match unsafe { libc::posix_fallocate(self.file.as_raw_fd(), end as libc::off_t, (len - end) as libc::off_t) } {
+            0 => Ok(()),
+            code => Err(named("reserve space for", &self.path, io::Error::from_raw_os_error(code))),
+        }
+    }
+
     fn len(&self) -> io::Result<u64> {
         let metadata = self.file.metadata().map_err(|error| named("length of", &self.path, error))?;
         Ok(metadata.len())

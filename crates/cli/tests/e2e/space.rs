@@ -1,0 +1,84 @@
+//! An operator can always free space, and refused batches hold none.
+
+use crate::cluster::within;
+use crate::node::{Node, SOON, must};
+use crate::preloaded::{compile, json_of};
+use serde_json::{Value, json};
+
+fn start(dir: &tempfile::TempDir, environment: &[(&str, &str)]) -> Node {
+    let data = dir.path().join("data");
+    Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], environment)
+}
+
+/// Sends a record of 200 kB, and returns the status of the answer.
+fn append_at(node: &Node, offset: u64) -> u16 {
+    let body = json!({"record": {"value_text": "x".repeat(200_000)}, "expected_offset": offset});
+    node.curl("POST", "/v1/records", &body.to_string()).status
+}
+
+#[test]
+fn refused_batches_leave_the_disk_without_a_further_trim_and_a_read_does_not_pass_through_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(&dir, &[]);
+    let refuse = || (0..20).for_each(|_| assert_eq!(append_at(&node, 99), 409));
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    refuse();
+    must(&["produce", "--addr", &node.rpc], b"b\n");
+    let read: Value = serde_json::from_str(&node.curl("GET", "/v1/records?offset=0", "").body).unwrap();
+    assert_eq!(read["next_offset"], 1);
+    assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"a\nb\n");
+
+    json_of(&node, &["trim", "2", "--yes"]);
+    refuse();
+    within(SOON, || (json_of(&node, &["describe"])["segments"] == 1).then_some(()));
+}
+
+#[test]
+fn an_age_limit_removes_the_records_of_a_quiet_log() {
+    let node = Node::start_with(&[]);
+    must(&["produce", "--addr", &node.rpc], b"a\nb\n");
+    json_of(&node, &["retention", "--max-age", "1s"]);
+    within(SOON, || (json_of(&node, &["describe"])["first_offset"] == 2).then_some(()));
+}
+
+/// The files of the test may take 56 MiB together, although the file system reports more.
+const QUOTA: &str = r#"
+#include <errno.h>
+#include <ftw.h>
+
+static __thread long used;
+
+static int add(const char *path, const struct stat *file, int kind) {
+    if (kind == FTW_F) used += file->st_size;
+    return 0;
+}
+
+static int exceeds(int file, long end) {
+    struct stat now;
+    if (fstat(file, &now) != 0 || end <= now.st_size) return 0;
+    used = end - now.st_size;
+    ftw(getenv("CHOSEN"), add, 4);
+    return used > 56 << 20;
+}
+
+ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t at) {
+    if (!exceeds(file, at + count)) return syscall(SYS_pwrite64, file, bytes, count, at);
+    errno = EDQUOT;
+    return -1;
+}
+
+int posix_fallocate(int file, off_t at, off_t count) {
+    return exceeds(file, at + count) ? EDQUOT : ftruncate(file, at + count);
+}
+"#;
+
+#[test]
+fn an_exceeded_quota_is_a_full_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let library = compile(dir.path(), QUOTA);
+    let node = start(&dir, &[("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())]);
+    let end = (0..100).find(|offset| append_at(&node, *offset) != 200).expect("the quota is reached");
+    assert_eq!(append_at(&node, end), 507);
+    json_of(&node, &["trim", &end.to_string(), "--yes"]);
+    assert_eq!(append_at(&node, end), 200);
+}

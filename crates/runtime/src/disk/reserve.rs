@@ -1,0 +1,185 @@
+//! [`ReservingDisk`]: a disk with space that no other program can take.
+//!
+//! The file `reserve` holds this space. If an operation finds the disk full, the file shrinks step by step until the
+//! operation succeeds. So a node can start, vote and trim on a disk that is full to the last byte, or over its quota.
+//! The nodes of the simulation do not use this disk yet.
+
+use super::{Disk, File, Lock, Map, OpenMode};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+const FILE: &str = "reserve";
+/// The file grows and shrinks by this much. Another program may take what an operation leaves of a step.
+const STEP_BYTES: u64 = 256 << 10;
+
+/// A disk whose free space includes the file `reserve`. [`Disk::free_bytes`] creates the file and fills it up again.
+#[derive(Clone)]
+pub struct ReservingDisk {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    bytes: u64,
+    /// Whether the file has all its bytes. The holder of the lock may change the file.
+    is_whole: Arc<Mutex<bool>>,
+}
+
+/// How many bytes a [`ReservingDisk`] holds in `dir` now.
+pub fn reserved_bytes(disk: &dyn Disk, dir: &Path) -> u64 {
+    disk.open(&dir.join(FILE), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
+}
+
+impl ReservingDisk {
+    /// Holds `bytes` in the directory `dir`, which need not exist yet.
+    pub fn new(disk: Arc<dyn Disk>, dir: &Path, bytes: u64) -> ReservingDisk {
+        ReservingDisk { disk, path: dir.join(FILE), bytes, is_whole: Arc::default() }
+    }
+
+    /// Runs an operation that may be repeated after it has found the disk full. A sync may not.
+    fn with_space<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        let is_full = |done: &io::Result<T>| done.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
+        let mut done = operation();
+        if is_full(&done) {
+            let mut is_whole = self.is_whole.lock().expect("no holder panics");
+            *is_whole = false;
+            while is_full(&done) && self.shrink().unwrap_or(false) {
+                done = operation();
+            }
+        }
+        done
+    }
+
+    /// Returns whether the file had space to give.
+    fn shrink(&self) -> io::Result<bool> {
+        let file = self.disk.open(&self.path, OpenMode::ReadWrite)?;
+        let len = file.len()?;
+        file.set_len(len.saturating_sub(STEP_BYTES))?;
+        // Some file systems use freed blocks again only after a sync.
+        file.sync_data()?;
+        Ok(len > 0)
+    }
+
+    fn fill(&self) -> io::Result<()> {
+        let mode = if self.disk.exists(&self.path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew };
+        let file = self.disk.open(&self.path, mode)?;
+        let mut len = file.len()?;
+        while len < self.bytes {
+            len = self.bytes.min(len + STEP_BYTES);
+            file.reserve(len)?;
+        }
+        // An earlier start may have had a larger reserve.
+        file.set_len(self.bytes)
+    }
+}
+
+impl Disk for ReservingDisk {
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        let mut is_whole = self.is_whole.lock().expect("no holder panics");
+        let filled = if *is_whole { Ok(()) } else { self.fill() };
+        *is_whole = filled.is_ok();
+        let free = self.disk.free_bytes(dir)?;
+        let held = || reserved_bytes(&*self.disk, self.path.parent().unwrap_or(dir));
+        Ok(match filled {
+            Ok(()) => free.saturating_add(self.bytes),
+            // Over a quota, the file system reports space that this process cannot use.
+            Err(error) if error.kind() == ErrorKind::StorageFull => held(),
+            Err(_) => free.saturating_add(held()),
+        })
+    }
+
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        let file = self.with_space(|| self.disk.open(path, mode))?;
+        Ok(Arc::new(ReservingFile { file, disk: self.clone() }))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.with_space(|| self.disk.rename(from, to))
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.with_space(|| self.disk.remove(path))
+    }
+
+    fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+        self.disk.create_dir_all(dir)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.disk.list(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.disk.exists(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.disk.sync_dir(dir)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.disk.lock(path)
+    }
+
+    fn lock_dir(&self, dir: &Path) -> io::Result<Box<dyn Lock>> {
+        self.disk.lock_dir(dir)
+    }
+
+    fn map(&self, path: &Path, len: usize) -> io::Result<Arc<dyn Map>> {
+        self.disk.map(path, len)
+    }
+}
+
+struct ReservingFile {
+    file: Arc<dyn File>,
+    disk: ReservingDisk,
+}
+
+impl File for ReservingFile {
+    fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
+        self.disk.with_space(|| self.file.write_at(buf, position))
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.disk.with_space(|| self.file.set_len(len))
+    }
+
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.disk.with_space(|| self.file.allocate(len))
+    }
+
+    fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buf, position)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    #[test]
+    fn a_full_disk_takes_as_much_as_the_reserve_holds_and_the_reserve_grows_again() {
+        let (plain, dir) = (SimDisk::new(1), Path::new("/data"));
+        plain.create_dir_all(dir).unwrap();
+        plain.set_space_bytes(Some(8 * STEP_BYTES));
+        let disk = ReservingDisk::new(Arc::new(plain.clone()), dir, 4 * STEP_BYTES);
+        assert_eq!(disk.free_bytes(dir).unwrap(), 8 * STEP_BYTES);
+        plain.set_space_bytes(Some(plain.used_bytes()));
+
+        let file = disk.open(&dir.join("file"), OpenMode::CreateNew).unwrap();
+        file.write_all_at(&vec![1; 3 * STEP_BYTES as usize], 0).unwrap();
+        assert_eq!(disk.free_bytes(dir).unwrap(), STEP_BYTES);
+        assert_eq!(file.allocate(5 * STEP_BYTES).unwrap_err().kind(), ErrorKind::StorageFull);
+
+        plain.set_space_bytes(None);
+        disk.free_bytes(dir).unwrap();
+        assert_eq!(reserved_bytes(&plain, dir), 4 * STEP_BYTES);
+    }
+}
