@@ -2,7 +2,7 @@
 # `run_steps "$@"`.
 #
 # Each step has its own process group and its own TMPDIR. Tests write the logs of their nodes there, to files whose
-# names end in `.log`. When a step or one of its tests reaches its limit, the run shows these files.
+# names end in `.log`. When a step fails or reaches a limit, the run shows these files.
 #
 #   SEED=N               the seed of the run, instead of the one that the script chooses
 #   TEST_SECONDS_MAX=N   the limit of each test of `cargo test` (default 180, at least 60)
@@ -33,12 +33,11 @@ in_background() {
     disown
 }
 
-# Prints a number that depends only on the names and the contents of the project's files, committed or not.
+# Prints a number that depends only on the names and the contents of the files that git tracks, committed or not.
 seed_of_tree() {
     local hash
     # git also lists a deleted file, until the deletion is staged.
-    hash=$(git ls-files -z --cached --others --exclude-standard | LC_ALL=C sort -z |
-        { xargs -0 sha256sum 2> /dev/null || true; } | sha256sum)
+    hash=$(git ls-files -z | { xargs -0 sha256sum 2> /dev/null || true; } | sha256sum) || return
     echo $((16#${hash:0:8}))
 }
 
@@ -59,15 +58,18 @@ slow_tests() {
     awk '
         sub(/ has been running for over 60 seconds$/, "") { sub(/^(.* )?test /, ""); slow[$0]; next }
         /^test result: / { split("", slow) }
-        { for (name in slow) if (index($0, "test " name " ") == 1) delete slow[name] }
+        { for (name in slow) if (index($0, "test " name " ")) delete slow[name] }
         END { for (name in slow) print name }' "$1"
 }
+
+# has_ended PID: whether the process ends within two seconds
+has_ended() { timeout 2 tail --pid "$1" --sleep-interval 0.1 --follow /dev/null; }
 
 # wait_for_step NAME: waits until the step ends. If it reaches a limit first, prints which one.
 wait_for_step() {
     local deadline=$((SECONDS + step_minutes_max[$1] * 60)) test
     local -A test_started
-    until timeout 2 tail --pid "$step_group" --sleep-interval 0.1 --follow /dev/null; do
+    until has_ended "$step_group"; do
         while read -r test; do
             test_started[$test]=${test_started[$test]:-$((SECONDS - 60))}
             if ((SECONDS - ${test_started[$test]} >= test_seconds_max)); then
@@ -83,8 +85,7 @@ wait_for_step() {
 }
 
 show_processes_and_logs() {
-    printf '\n--- the processes of the step\n'
-    pgrep --list-full --pgroup "$step_group" | cut -c 1-200 || true
+    pgrep --list-full --pgroup "$step_group" | cut -c 1-200 | sed '1i\\n--- the processes of the step' || true
     find "$step_dir" -name '*.log' -type f -printf '--- the end of %P\n' -exec tail --lines 50 {} \; || true
 }
 
@@ -93,7 +94,8 @@ clean_up_step() {
     [[ -n "$step_group" ]] || return 0
     local deadline=$((SECONDS + 30))
     kill -TERM -- "-$step_group" 2> /dev/null || true
-    while pgrep --pgroup "$step_group" --runstates D,R,S > /dev/null && ((SECONDS < deadline)); do sleep 0.1; done
+    kill -CONT -- "-$step_group" 2> /dev/null || true
+    while kill -0 -- "-$step_group" 2> /dev/null && ((SECONDS < deadline)); do sleep 0.1; done
     kill -KILL -- "-$step_group" 2> /dev/null || true
     awk -v dir="$step_dir/" 'index($2, dir) == 1 { print $2 }' /proc/mounts | xargs -r umount --lazy || true
     rm -rf --one-file-system "$step_dir" || true
@@ -110,7 +112,13 @@ run_step() {
     chmod 755 "$step_dir"
     : > "$step_dir/output"
     set -m
-    (set +m; export TMPDIR=$step_dir; eval "${step_commands[$1]}") < /dev/null >> "$step_dir/output" 2>&1 &
+    (
+        set +m
+        # With a trap, this shell waits for its command, which may print the logs of containers before it ends.
+        trap 'exit 143' TERM
+        export TMPDIR=$step_dir
+        eval "${step_commands[$1]}"
+    ) < /dev/null >> "$step_dir/output" 2>&1 &
     set +m
     step_group=$!
     tail --lines +1 --pid "$step_group" --sleep-interval 0.1 --follow "$step_dir/output" &
@@ -118,23 +126,27 @@ run_step() {
     wait_for_step "$1" > "$step_dir/limit"
     failure=$(< "$step_dir/limit")
     if [[ -n "$failure" ]]; then
-        report=$(show_processes_and_logs)
         disown "$step_group" 2> /dev/null || true
     else
         wait "$step_group" || failure="exit code $?"
-        wait "$printer"
     fi
+    [[ -z "$failure" ]] || report=$(show_processes_and_logs)
     clean_up_step
+    # A process that waits for a disk may outlive SIGKILL.
+    has_ended "$printer" || kill "$printer" || true
     [[ -z "$failure" ]] || printf '%s\n%s failed: %s\n' "$report" "$1" "$failure"
     results+=("$(printf '%-16s %7d  %s%s' "$1" $((SECONDS - started)) "${failure:+FAILED: }" "${failure:-passed}")")
 }
 
 end_run() {
     local group
+    [[ -z "$step_group" ]] || show_processes_and_logs || true
     clean_up_step
     for group in "${background_groups[@]}"; do kill -- "-$group" 2> /dev/null || true; done
 }
 trap end_run EXIT
+# Bash goes on after Ctrl-C if its current command has not got the signal.
+trap 'exit 130' INT
 
 # run_steps [NAME..]: runs these steps, or all, and prints a table. The first failure ends the run, unless `keep_going`
 # is set.
