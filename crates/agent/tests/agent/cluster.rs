@@ -1,13 +1,13 @@
 //! Agents that form a cluster, on in-memory disks. This test runs with real sockets, and with simulated ones in
 //! the simulation.
 
-use seedlog_agent::{Agent, Config};
+use seedlog_agent::{Agent, Config, GossipKeys, StartError};
 use seedlog_api::ApiError;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ConsumeRequest, GetServersRequest, ProduceRequest, Record};
-use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
+use seedlog_runtime::{clock, watch};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Code;
@@ -182,6 +182,34 @@ async fn a_node_told_to_begin_joins_instead_if_there_is_a_cluster() {
     let told_both = Config { bootstrap: true, ..config("node-1", &[&first]) };
     let second = start(told_both).await;
     assert_eq!(second.identity().cluster_id, first.identity().cluster_id);
+    until("two voters", || voters(&first) == 2).await;
+    second.shutdown().await;
+    first.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_new_node_with_the_name_of_a_running_one_does_not_start() {
+    let first = start(config("ubuntu", &[])).await;
+    let second = Agent::start(config("ubuntu", &[&first]), Arc::new(SimDisk::new(1)));
+    assert!(matches!(clock::timeout(SOON, second).await, Ok(Err(StartError::NameTaken { .. }))));
+    assert_eq!(first.node().status().members.len(), 1);
+    first.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_voter_whose_gossip_is_cut_is_removed_only_when_raft_does_not_hear_it_either() {
+    let grace = Duration::from_secs(1);
+    let first = start(Config { dead_server_grace: grace, ..config("node-0", &[]) }).await;
+    let second = start(Config { dead_server_grace: grace, ..config("node-1", &[&first]) }).await;
+    let (keys, gossip_keys) = watch::channel(GossipKeys::default());
+    let third = start(Config { gossip_keys, ..config("node-2", &[&first]) }).await;
+    until("three voters", || voters(&first) == 3).await;
+
+    keys.send(GossipKeys::new(vec![[1; 32]]));
+    let gone = || first.gossip()?.members().borrow().get(third.identity().node_id)?.gone();
+    until("the grace period is long over", || gone().is_some_and(|since| since.elapsed() > 3 * grace)).await;
+    assert_eq!(voters(&first), 3);
+    third.shutdown().await;
     until("two voters", || voters(&first) == 2).await;
     second.shutdown().await;
     first.shutdown().await;
