@@ -1,4 +1,4 @@
-"""Renders the charts in deploy/ with the values of ci/lib/chart-values.yaml, and checks each object. See ci/steps/chart."""
+"""Renders the charts in deploy/ with the values of chart-values.yaml, and checks each object. See ci/steps/chart."""
 
 import functools
 import json

@@ -127,12 +127,14 @@ class Log:
         `conditions` are further fields of ProduceRequest. If the outcome is unknown, the call is repeated only with a
         `producer_id`."""
         request = pb.ProduceRequest(records=records, **conditions)
-        return self._tried(lambda: self._stub(self._leader).Produce(request, TRY_SECONDS, self._cluster), bool(request.producer_id))
+        repeatable = bool(request.producer_id)
+        return self._tried(lambda: self._stub(self._leader).Produce(request, TRY_SECONDS, self._cluster), repeatable)
 
     def read(self, offset: int, records_max: int = 1000) -> list[pb.Record]:
         """Reads records from an offset on, at least one."""
         request = pb.ConsumeRequest(offset=offset, max_records=records_max)
-        return self._tried(lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True).records
+        answer = self._tried(lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True)
+        return answer.records
 
     def tail(self, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another

@@ -4,6 +4,7 @@
 //! the next. A missed ping has no consequence: a dead voter stays a member for a long grace period, and is removed only
 //! if the remaining voters have a live majority. A member counts as dead only while neither gossip nor Raft hears it.
 
+use crate::names::check_new_name;
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_log::FeatureLevel;
@@ -90,6 +91,9 @@ pub async fn follow(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: 
     loop {
         let members = seen.borrow_and_update().clone();
         let (status, now) = (node.status(), clock::now());
+        if let Err(taken) = check_new_name(&status, &members.me.name) {
+            return node.fail(taken);
+        }
         reports.update(&node, &status, &members, now);
         let change = decide(&status, &members, &|node_id| node.unreachable_for(node_id), now, grace);
         let failed = change.is_some();
@@ -410,6 +414,7 @@ mod tests {
 
         let (status, mut seen) = world(&[(1, true), (2, true)], &[(2, alive)], now);
         seen.me.name = "node-2".into();
+        assert_eq!(["node-1", "node-2", "new"].map(|name| check_new_name(&status, name).is_ok()), [true, false, true]);
         assert_eq!(decide(&status, &seen, now, HOUR), None);
     }
 

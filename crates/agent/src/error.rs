@@ -13,6 +13,8 @@ pub enum StartError {
     Config(#[from] BadConfig),
     #[error("data directory: {0}")]
     DataDir(#[from] seedlog_log::OpenError),
+    #[error("{dir} is a backup and no data directory: `seedlog restore {dir} DIR` makes one from it")]
+    Backup { dir: PathBuf },
     #[error("cannot listen on {addr} for {what}: {error}{}", hint(error))]
     Listen { what: &'static str, addr: SocketAddr, error: io::Error },
     #[error(
@@ -29,8 +31,8 @@ pub enum StartError {
     )]
     Copied { gossip_addr: SocketAddr },
     #[error(
-        "the running node at {gossip_addr} has the name {name:?}, too: give this node its own name with --node-name (the \
-         default is the name of the machine). To replace that node, stop it first"
+        "the running node at {gossip_addr} has the name {name:?}, too: give this node its own name with --node-name \
+         (the default is the name of the machine). To replace that node, stop it first"
     )]
     NameTaken { name: String, gossip_addr: SocketAddr },
     #[error(transparent)]

@@ -5,6 +5,7 @@
 
 use crate::error::StartError;
 use seedlog_gossip::{Member, Members};
+use seedlog_raft::Status;
 use seedlog_runtime::{clock, watch};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,5 +38,17 @@ pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError
             None => seconds = 0,
         }
         clock::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Why a member that was started with the new name `name` must stop: another member has this name.
+pub fn check_new_name(status: &Status, name: &str) -> Result<(), String> {
+    let renamed = status.members.iter().find(|member| member.node_id == status.node_id && member.name != name);
+    match (renamed, status.members.iter().find(|member| member.name == name)) {
+        (Some(own), Some(other)) => Err(format!(
+            "the member {:016x} has the name {name:?}: start this node as {:?} again, or with an unused name",
+            other.node_id, own.name
+        )),
+        _ => Ok(()),
     }
 }

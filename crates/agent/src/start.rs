@@ -41,12 +41,11 @@ pub async fn start(
     config.check()?;
     // Open the data directory before binding any port, so that a second process on the same directory gets an error
     // about the directory and not about a port. Create a new directory only after everything that may fail early.
-    let known = is_data_dir(&config, disk.clone()).await?;
-    let told_what_to_do = config.bootstrap || !config.join.is_empty() || !config.bootstrap_expect.is_empty();
-    if !known && !told_what_to_do {
-        return Err(nothing_to_join(&config));
-    }
-    let opened = if known { Some(open_data_dir(&config, disk.clone()).await?) } else { None };
+    let mut stop = std::pin::pin!(stop);
+    let opened = select! {
+        opened = open_if_known(&config, disk.clone()) => opened?,
+        () = &mut stop => return Ok(None),
+    };
     let bound = Bound::bind(&config).await?;
     let socket = match config.gossip_addr {
         Some(addr) => {
@@ -249,9 +248,19 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
     }
 }
 
-async fn is_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<bool, StartError> {
-    let root = config.data_dir.clone();
-    Ok(seedlog_runtime::blocking(move || DataDir::is_one(&*disk, &root)).await?)
+/// Opens the data directory. `None` if there is none yet, and the node may create it.
+async fn open_if_known(config: &Config, disk: Arc<dyn Disk>) -> Result<Option<DataDir>, StartError> {
+    let (looking, root) = (disk.clone(), config.data_dir.clone());
+    let is_known = seedlog_runtime::blocking(move || match DataDir::is_one(&*looking, &root)? {
+        // Each backup has this file.
+        false if looking.exists(&root.join("manifest")).unwrap_or_default() => Err(StartError::Backup { dir: root }),
+        is_known => Ok(is_known),
+    });
+    if is_known.await? {
+        return open_data_dir(config, disk).await.map(Some);
+    }
+    let told_what_to_do = config.bootstrap || !config.join.is_empty() || !config.bootstrap_expect.is_empty();
+    if told_what_to_do { Ok(None) } else { Err(nothing_to_join(config)) }
 }
 
 async fn open_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<DataDir, StartError> {

@@ -21,7 +21,6 @@ mod target;
 mod verify;
 
 pub use error::Error;
-pub use manifest::FILE as MANIFEST_FILE;
 pub use restore::{Plan, Restored, Until, plan};
 pub use take::{Taken, take};
 pub use target::Target;

@@ -195,8 +195,9 @@ pub async fn retention(args: Retention, format: Output) -> Result<ExitCode, Fail
 /// The records that a change of the limits deletes at once, in words.
 fn deleted_at_once(now: Limits, new: Limits, log: &DescribeResponse) -> Option<String> {
     let (records, log_bytes) = (log.next_offset.saturating_sub(log.first_offset), log.bytes);
-    // Without an age limit the leader does not count the age of records, so a first limit deletes none.
-    let is_shorter = new.age_ms_max > 0 && new.age_ms_max < now.age_ms_max;
+    // The leader counts the age of records only under an age limit, and the ages stay when that limit is removed.
+    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { log.counted_ms };
+    let is_shorter = new.age_ms_max > 0 && new.age_ms_max < oldest_ms;
     let by_age = is_shorter.then(|| format!("the records older than {} (at most {records})", Age(new.age_ms_max)));
     let is_smaller = new.bytes_max > 0 && new.bytes_max < log_bytes && new.bytes_max != now.bytes_max;
     let by_size = is_smaller.then(|| format!("the oldest records, about {} bytes", log_bytes - new.bytes_max));

@@ -23,8 +23,9 @@ const ONLY_SERVER_ANSWERS_WITHIN: Duration = Duration::from_secs(60);
 /// How long the command waits at least until a server names the leader, if there is no `--timeout`.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(10);
 
-/// How long the command waits for the other servers at `--addr` after the first answer.
-const OTHERS_ANSWER_WITHIN: Duration = Duration::from_millis(300);
+/// How long the command waits for the other servers at `--addr` after the first answer. It does not notice a slower
+/// server of another cluster.
+const OTHERS_ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// The flags of a command that asks one server.
 #[derive(Debug, Args)]
@@ -115,7 +116,10 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
     let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), Client::connect_with(addr, options.clone())?)));
     let ask = |(addr, client): (String, Client)| async move {
         match client.members().await {
-            Ok(members) => Ok(Found { addr, client, members }),
+            Ok(members) => {
+                let client = client.of_cluster(own_of(&members).map(|own| &*own.cluster_id));
+                Ok(Found { addr, client, members })
+            }
             Err(error) => Err(Failure::call(&addr, error)),
         }
     };

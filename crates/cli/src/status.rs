@@ -23,7 +23,8 @@ const NODES_ANSWER_WITHIN: Duration = Duration::from_millis(2300);
 #[command(after_help = "\
 The first line says whether the cluster is well: one node leads, and all members answer and are ready. The exit
 code is 0 if it is, and 1 if it is not. `seedlog ping` asks only whether one server answers. If this machine
-reaches only the server at --addr, as through a forwarded port, a member that gossip hears is no problem.
+reaches only the server at --addr, as through a forwarded port, the command cannot tell whether the other
+members are ready; the exit code is then 0 if gossip hears them.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member: a node that the
            cluster knows by gossip only, for example because the node was removed
@@ -101,7 +102,8 @@ fn verdict(members: &[Member]) -> (bool, String) {
         .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
         .collect();
     if leader.is_some() && problems.is_empty() {
-        return (true, format!("The cluster is well: {leads}, {counts}."));
+        let is_well = if unasked == 0 { "is well" } else { "works, as far as this machine can see" };
+        return (true, format!("The cluster {is_well}: {leads}, {counts}."));
     }
     (false, format!("The cluster has a problem: {leads}, {counts}.{problems}"))
 }
@@ -475,7 +477,8 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)
         };
-        let wanted = "The cluster is well: node-1 (1) leads, 1 of 2 nodes ready, 1 alive and not reachable from here.";
+        let wanted = "The cluster works, as far as this machine can see: node-1 (1) leads, 1 of 2 nodes ready, \
+                      1 alive and not reachable from here.";
         assert_eq!(judged(true, Liveness::Alive), (true, wanted.to_owned()));
         assert!(!judged(true, Liveness::Dead).0 && !judged(false, Liveness::Alive).0);
     }

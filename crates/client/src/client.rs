@@ -144,8 +144,9 @@ impl Client {
     }
 
     /// The same client, whose calls a server of another cluster refuses. A connection opens again by itself, and
-    /// another process may have the address by then.
-    pub(crate) fn of_cluster(self, id: Option<&str>) -> Client {
+    /// another process may have the address by then. `id` is [`Server::cluster_id`]; with `None`, any cluster may
+    /// answer.
+    pub fn of_cluster(self, id: Option<&str>) -> Client {
         Client { cluster: id.and_then(|id| id.parse().ok()), ..self }
     }
 

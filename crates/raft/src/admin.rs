@@ -76,6 +76,11 @@ impl Node {
         }
     }
 
+    /// For how many milliseconds the leaders have counted the age of records, as far as this node has applied the log.
+    pub fn counted_ms(&self) -> u64 {
+        self.shared_state().lock().expect("no holder panics").state.ages.counted_ms()
+    }
+
     /// The last batch of a producer, if the log remembers the producer. Includes all batches that were acknowledged
     /// before this call.
     ///

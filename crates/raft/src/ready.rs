@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Returns when the node is not ready for a reason that [lasts](Unready::is_lasting). A reader must not wait for
-    /// new records here, because the cluster may go on without this node.
+    /// new records here, because the cluster may go on without this node. Never returns on a node that has no peers.
     pub async fn out_of_service(&self) -> Unready {
         let mut flag = self.inner.is_out_of_service.subscribe();
         loop {
@@ -266,7 +266,7 @@ pub async fn follow(node: Node) {
     let following = async {
         loop {
             let has_asked = look(&node).await;
-            let is_out = node.why_not_ready().is_some_and(|why| why.is_lasting());
+            let is_out = node.why_not_ready().is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
             node.inner.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
             // With the time that the answers take, this is less than `silence_max`.
             clock::sleep(if has_asked { node.config().patience() / 2 } else { node.config().heartbeat }).await;

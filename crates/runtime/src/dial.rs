@@ -4,8 +4,10 @@
 use crate::{clock, member_ips};
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
@@ -19,14 +21,32 @@ pub async fn dial(uri: &Uri) -> io::Result<TcpStream> {
     let address = uri.authority().map_or("", |authority| authority.as_str());
     let found: Vec<SocketAddr> = match member_ips::of(address) {
         None => lookup_host(address).await?.collect(),
-        Some(ip) => match clock::timeout(LOOKUP_MAX, lookup_host(address)).await {
-            Ok(Ok(found)) => found.collect(),
-            Ok(Err(_)) | Err(_) => vec![SocketAddr::new(ip, uri.port_u16().unwrap_or_default())],
-        },
+        Some(ip) => look_up_briefly(address)
+            .await
+            .unwrap_or_else(|| vec![SocketAddr::new(ip, uri.port_u16().unwrap_or_default())]),
     };
     let socket = TcpStream::connect(&found[..]).await?;
     socket.set_nodelay(true)?;
     Ok(socket)
+}
+
+/// `None` if the name service fails or is slow. A lookup keeps a thread until it ends, and the disk needs the same
+/// threads. So only one lookup of an address runs at a time.
+async fn look_up_briefly(address: &str) -> Option<Vec<SocketAddr>> {
+    static RUNNING: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if let Ok(numeric) = address.parse() {
+        return Some(vec![numeric]);
+    }
+    let address = address.to_owned();
+    if !RUNNING.lock().expect("no holder panics").insert(address.clone()) {
+        return None;
+    }
+    let lookup = crate::spawn(async move {
+        let found = crate::resolve(&address).await;
+        RUNNING.lock().expect("no holder panics").remove(&address);
+        found.ok()
+    });
+    clock::timeout(LOOKUP_MAX, lookup).await.ok()?.ok()?
 }
 
 /// Opens the connections of a gRPC channel without TLS.

@@ -61,6 +61,7 @@ impl Service {
             last_time_ms: i64::try_from(last_time_ms).unwrap_or(i64::MAX),
             fencing: Some(fencing(fence)),
             retention: Some(retention(kept)),
+            counted_ms: self.node().counted_ms(),
             producers: producers as u32,
             producers_max: producers_max() as u32,
             segments: u32::try_from(segments).unwrap_or(u32::MAX),

@@ -56,7 +56,7 @@ pub async fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Outp
     let say_ready = |agent: &Agent| say_ready(agent, &data_dir, &node_name, format);
     let started = node::start(config, &mut signals).await.map_err(|error| match &error {
         StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.of_listener(what))),
-        StartError::NameTaken { .. } => Failure::usage(error),
+        StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
         _ => error.into(),
     });
     let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };

@@ -1,5 +1,6 @@
 use crate::agent::machine_name;
 use crate::failure::Failure;
+use crate::logs::tell;
 use crate::moment::{self, Moment};
 use crate::output::{self, Output};
 use clap::Args;
@@ -70,6 +71,10 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
 
     let Restored { cluster_id: old, records, time_ms } = restored;
     let (first, next) = (records.start, records.end);
+    if first > 0 {
+        let undo = "--until-offset with the log's end at the time of that trim brings back those that the backup has";
+        tell("WARN", format_args!("the records before offset {first} were trimmed; {undo}"));
+    }
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),

@@ -48,9 +48,9 @@ pub struct Init {
     #[arg(long, value_delimiter = ',', value_name = "HOST,..")]
     pub host: Vec<Host>,
 
-    /// How long the certificates are valid; the authority is valid for 10 years
-    #[arg(long, default_value = "365d", value_name = "DURATION")]
-    pub valid_for: Age,
+    /// How long the certificates are valid; the authority is valid for 10 years [default: 365d]
+    #[arg(long, value_name = "DURATION")]
+    pub valid_for: Option<Age>,
 
     /// Replace the authority and its three certificates, which keep their names. Other certificates of the old
     /// authority are then worthless. The gossip key, the model and the policy stay
@@ -61,7 +61,7 @@ pub struct Init {
 impl Init {
     /// The command's defaults.
     pub fn for_this_machine(dir: &Path) -> Init {
-        Init { dir: dir.to_owned(), host: Vec::new(), valid_for: Age(VALID_FOR_MS), force: false }
+        Init { dir: dir.to_owned(), host: Vec::new(), valid_for: None, force: false }
     }
 }
 
@@ -82,12 +82,14 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
         ("root-client", subject("root", Vec::new())),
         ("nobody-client", subject("nobody", Vec::new())),
     ] {
-        let subject = match Issued::read(dir, file) {
+        let old = Issued::read(dir, file);
+        let valid_for = valid_for.or(old.as_ref().map(|old| old.valid_for)).unwrap_or(Age(VALID_FOR_MS));
+        let subject = match old {
             Some(old) if host.is_empty() => old.subject,
             Some(old) => Subject { hosts: subject.hosts, ..old.subject },
             None => subject,
         };
-        written.extend(authority.issue(dir, file, &subject, *valid_for)?);
+        written.extend(authority.issue(dir, file, &subject, valid_for)?);
     }
     let gossip_key = GossipKeys::line(seedlog_runtime::rng("gossip key").random());
     let others = [

@@ -8,7 +8,7 @@ use crate::logs::Logs;
 use crate::size::Size;
 use seedlog_agent::{Config, Program, finding};
 use seedlog_client::{Certainty, Finding, Setting};
-use seedlog_runtime::disk::{Disk as _, RealDisk, file_bytes_max};
+use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::followed_files;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,16 +27,8 @@ pub struct Node {
 
 impl Node {
     /// # Errors
-    /// If a setting of TLS is missing, if the data directory is a backup, or if this process may not write a whole
-    /// segment.
+    /// If a setting of TLS is missing, or if this process may not write a whole segment.
     pub fn new(config: &Config, security: Option<&Security>) -> Result<Node, Failure> {
-        let has = |file| RealDisk::new().exists(&config.data_dir.join(file)).unwrap_or_default();
-        if has(seedlog_backup::MANIFEST_FILE) && !has("identity") {
-            let dir = config.data_dir.display();
-            return Err(Failure::usage(format!(
-                "{dir} is a backup and no data directory: `seedlog restore {dir} DIR` makes one from it"
-            )));
-        }
         let segment = config.log.segment_bytes_max;
         if let Some(max) = file_bytes_max().ok().filter(|max| *max < segment) {
             return Err(Failure::new(format!(

@@ -180,7 +180,7 @@ fn each_error_names_the_file_or_the_value() {
 fn a_renewal_keeps_what_it_does_not_name() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    must_certs(dir, &["init", ".", "--host", "log.example.org"]);
+    must_certs(dir, &["init", ".", "--host", "log.example.org", "--valid-for", "1d"]);
     must_certs(dir, &["issue", ".", "web", "--spiffe-id", "spiffe://example.org/web", "--valid-for", "2d"]);
     std::fs::write(dir.join("policy.csv"), "p, web, *, consume\n").unwrap();
     let names = ["server", "root-client", "web"];
@@ -194,9 +194,10 @@ fn a_renewal_keeps_what_it_does_not_name() {
 
     names.iter().for_each(|name| drop(must_certs(dir, &["issue", ".", name, "--force"])));
     assert_eq!(subjects(), subjects_before);
-    assert!(shown("web")["expires"].as_str() < shown("server")["expires"].as_str());
+    must_certs(dir, &["issue", ".", "later", "--valid-for", "3d"]);
     must_certs(dir, &["init", ".", "--force"]);
     assert_eq!(subjects(), subjects_before);
+    assert!(["server", "web", "later"].map(|name| shown(name)["expires"].to_string()).is_sorted());
     for name in ["policy.csv", "gossip.key"] {
         assert_eq!(files(dir)[name], before[name], "{name}");
     }

@@ -1,8 +1,12 @@
 //! The disk of a leader finishes no sync for a while. The followers are a majority and would go on without it.
 
 use crate::cluster::within;
+use crate::metrics::Metrics;
+use crate::node::seedlog;
 use crate::node::{Node, SOON, members, must, run};
 use crate::preloaded::Preloaded;
+use crate::preloaded::compile;
+use crate::process::Process;
 
 /// No sync of the chosen process ends.
 const STALLED_DISK: &str = r#"
@@ -103,4 +107,21 @@ fn an_idle_leader_whose_file_system_hangs_hands_over_and_can_be_stopped() {
     let stalled = cluster.nodes.iter_mut().find(|node| node.pid() == pid).unwrap();
     assert_eq!(stalled.terminate(), Some(1));
     assert!(stalled.stderr().contains("did not stop within"));
+}
+
+#[test]
+fn the_tail_of_a_single_node_outlasts_a_stalled_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let (library, data) = (compile(dir.path(), HANGING_STATVFS), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &environment);
+    let mut reader = Process::start("reader", &mut seedlog(&["consume", "--follow", "-n", "1", "--addr", &node.rpc]));
+    within(SOON, || (Metrics::of(&node.http)?.get("tails") == 1.0).then_some(()));
+    let stall = dir.path().join(node.pid().to_string());
+    std::fs::write(&stall, "").unwrap();
+    within(SOON, || node.stderr().contains("not ready: the disk").then_some(()));
+    std::fs::remove_file(stall).unwrap();
+    within(SOON, || (readyz(&node).0 == 200).then_some(()));
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    assert!(reader.child.wait().unwrap().success());
 }

@@ -24,7 +24,7 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
 }
 
 #[test]
-fn nodes_whose_names_do_not_resolve_form_a_cluster_and_status_says_that_it_is_well() {
+fn nodes_whose_names_do_not_resolve_form_a_cluster_and_status_says_that_it_works() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), "", &["--advertise-host=log.invalid", "--advertise-ip=127.0.0.1"]);
     let follower = &cluster.nodes[2];

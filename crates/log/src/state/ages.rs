@@ -25,6 +25,11 @@ struct Mark {
 }
 
 impl Ages {
+    /// The sum of all time counts, in milliseconds. No record has a greater age.
+    pub fn counted_ms(&self) -> u64 {
+        self.counted_ms
+    }
+
     /// The offset before which all records have at least this age.
     pub fn older_than(&self, age_ms: u64) -> u64 {
         let old = self.marks.iter().rev().find(|mark| self.counted_ms - mark.counted_ms >= age_ms);

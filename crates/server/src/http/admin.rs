@@ -13,6 +13,10 @@ use seedlog_api::v1::{
 };
 use serde::{Deserialize, Serialize};
 
+/// Held while a request reads a setting and writes it back. Requests to two nodes can still undo each other, until the
+/// commands of the log can leave out a field.
+static CHANGING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 const TRIM: &str = r#"{"first_offset":<number>}"#;
 const RETENTION: &str = r#"{"bytes_max":<number>,"age_ms_max":<number>}"#;
 const FENCE: &str = r#"{"token":<number>,"required":<true or false>}"#;
@@ -125,6 +129,7 @@ pub async fn retention(service: &Service) -> Result<Response, Failure> {
 
 pub async fn set_retention(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let RetentionJson { bytes_max, age_ms_max } = json(body, RETENTION)?;
+    let _changing = CHANGING.lock().await;
     let now = service.describe(DescribeRequest::default()).await?.retention.unwrap_or_default();
     let or = |given: Option<Whole<u64>>, now| given.map_or(now, |Whole(limit)| limit);
     let retention =
@@ -135,6 +140,7 @@ pub async fn set_retention(service: &Service, body: &[u8]) -> Result<Response, F
 
 pub async fn fence(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let FencingJson { token: Whole(token), required } = json(body, FENCE)?;
+    let _changing = CHANGING.lock().await;
     let required = match required {
         Some(required) => required,
         None => service.describe(DescribeRequest::default()).await?.fencing.unwrap_or_default().required,
