@@ -18,6 +18,7 @@ step_group= step_dir= background_groups=()
 # step NAME MINUTES_MAX COMMAND..: declares a step. The command may be a function. The limit includes the builds that
 # the step needs when it runs alone.
 step() {
+    [[ "${2:-}" =~ ^[0-9]+$ && $# -gt 2 ]] || usage_error "the line of the step $1 must be: step NAME MINUTES COMMAND"
     step_names+=("$1")
     step_minutes_max[$1]=$2
     step_commands[$1]=$(printf '%q ' "${@:3}")
@@ -152,11 +153,6 @@ trap 'exit 130' INT
 # is set.
 run_steps() {
     local name failure failed=()
-    if [[ "${1:-}" == --help || "${1:-}" == -h ]]; then
-        sed -n '2,/^[^#]/s/^# \?//p' "$script"
-        printf '\nSteps: %s\n' "${step_names[*]}" | fmt --width 120
-        return
-    fi
     for name in "$@"; do
         [[ -n "$name" && -n "${step_commands[$name]:-}" ]] ||
             usage_error "there is no step ${name@Q}; the steps are: ${step_names[*]}"
