@@ -135,7 +135,7 @@ pub enum BadConfig {
     #[error(transparent)]
     Limit(#[from] BadLimit),
     #[error(
-        "reserve_bytes is {given}, it must be at least {}: unanswered produces (in_flight_bytes_max, {in_flight}) \
+        "reserve_bytes is {given}, it must be at least {}: unanswered produces ({in_flight}) \
          and a new segment's index ({index}) and pre-written space ({prewritten})",
         in_flight + index + prewritten
     )]
@@ -299,7 +299,7 @@ mod tests {
             ),
             (
                 Config { reserve_bytes: 1 << 20, ..config() },
-                "reserve_bytes is 1048576, it must be at least 34865152: unanswered produces (in_flight_bytes_max, 33554432)",
+                "reserve_bytes is 1048576, it must be at least 34865152: unanswered produces (33554432)",
             ),
             (
                 Config { heartbeat: Duration::from_millis(1), ..config() },

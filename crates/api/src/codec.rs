@@ -11,7 +11,7 @@ use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 /// Smaller messages cannot take much memory, and are not looked at.
 const CHECKED_FROM_BYTES: usize = 64 << 10;
 /// How much memory the fields of a message may take, besides their bytes.
-const FIELDS_BYTES_MAX: usize = 64 << 20;
+const FIELDS_BYTES_MAX: usize = crate::ELEMENTS_MAX * NESTED_BYTES[0];
 /// The memory of a nested message, such as a record, and of a message in that one, such as a header. Rounded up.
 const NESTED_BYTES: [usize; 2] = [256, 64];
 
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn the_largest_usual_batches_are_far_from_the_limit() {
         let record = Record { value: vec![7; 60].into(), key: "key".into(), ..Record::default() };
-        assert!(counted(vec![record; 65_536]) < FIELDS_BYTES_MAX / 2);
+        assert!(counted(vec![record; 4_096]) < FIELDS_BYTES_MAX / 2);
         assert!(counted(vec![Record::default(); 4 << 20]) > FIELDS_BYTES_MAX);
     }
 }

@@ -55,6 +55,9 @@ pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "
 /// The compiled protos of the calls between nodes.
 pub const PEER_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/raft.bin"));
 
+/// The most records and headers in one request. Each takes far more memory than its bytes in the request.
+pub const ELEMENTS_MAX: usize = 1 << 16;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -27,6 +27,7 @@ mod own_trace;
 mod ping;
 mod produce;
 mod recover;
+mod runtime;
 mod scrub;
 mod servers;
 mod shell;
@@ -44,11 +45,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use failure::Failure;
 use logs::{Logs, tell};
+use seedlog_runtime::memory::{self, Budget};
 use std::process::ExitCode;
-use std::time::Duration;
-
-/// Longer than any process runs.
-const THREADS_STAY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 fn main() -> ExitCode {
     host_names::look_up_without_modules();
@@ -72,20 +70,7 @@ fn main() -> ExitCode {
     if let Err(error) = seedlog_runtime::disk::raise_open_files_max() {
         tracing::warn!(%error, "cannot raise the limit of open files; the node accepts fewer connections");
     }
-    // A thread that waits for work takes little memory. If idle threads ended, a limit on the number of threads could keep
-    // a node from starting new ones, and its reads and votes would wait for ever.
-    let runtime = tokio::runtime::Builder::new_multi_thread().thread_keep_alive(THREADS_STAY).enable_all().build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("seedlog: cannot start: {error}");
-            return ExitCode::from(failure::FAILED);
-        }
-    };
-    let done = runtime.block_on(run(cli, &given, logs));
-    // A plain drop would wait for a thread that still reads from stdin.
-    runtime.shutdown_background();
-    match done {
+    match run(cli, &given, logs) {
         Ok(code) => code,
         Err(failure) => {
             tell("ERROR", format_args!("seedlog: {failure}"));
@@ -94,38 +79,41 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
+fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
     match cli.command {
-        Command::Agent(args) => agent::run(*args, given, logs, cli.output).await,
-        Command::Dev(args) => dev::run(args, cli.output, cli.log.as_deref(), logs).await,
-        Command::Produce(args) => produce::run(args, cli.output).await,
-        Command::Consume(args) => consume::run(args, cli.output).await,
-        Command::Status(args) => status::run(args, cli.output).await,
-        Command::Ping(args) => ping::run(args, cli.output).await,
-        Command::Servers(args) => servers::run(args, cli.output).await,
-        Command::Doctor(args) => doctor::run(args, given, cli.output).await,
-        Command::DebugBundle(args) => debug_bundle::run(args, cli.output).await,
-        Command::LogLevel(args) => log_level::run(args, cli.output).await,
-        Command::Remove(args) => change::remove(args, cli.output).await,
-        Command::Replace(args) => change::replace(args, cli.output).await,
-        Command::RaiseLevel(args) => change::raise_level(args, cli.output).await,
-        Command::TransferLeader(args) => change::transfer_leader(args, cli.output).await,
-        Command::Mirror(args) => mirror::run(args, cli.output).await,
-        Command::Trace(args) => trace::run(args, cli.output).await,
-        Command::Backup(args) => backup::run(args, cli.output).await,
-        Command::VerifyBackup(args) => backup::verify::run(args, cli.output).await,
-        Command::Restore(args) => backup::restore::run(args, cli.output).await,
-        Command::Verify(args) => verify::run(args, cli.output).await,
-        Command::Recover(args) => recover::run(args, cli.output).await,
-        Command::Trim(args) => admin::trim(args, cli.output).await,
-        Command::Scrub(args) => scrub::run(args, cli.output).await,
-        Command::Describe(args) => admin::describe(args, cli.output).await,
-        Command::Fence(args) => admin::fence(args, cli.output).await,
-        Command::Retention(args) => admin::retention(args, cli.output).await,
+        Command::Agent(args) => agent::run(*args, given, logs, cli.output),
+        Command::Dev(args) => {
+            let budget = Budget::new(memory::available()).unwrap_or(Budget::MIN);
+            runtime::run_node(budget, dev::run(args, cli.output, cli.log.as_deref(), logs))
+        }
+        Command::Produce(args) => runtime::run(produce::run(args, cli.output)),
+        Command::Consume(args) => runtime::run(consume::run(args, cli.output)),
+        Command::Status(args) => runtime::run(status::run(args, cli.output)),
+        Command::Ping(args) => runtime::run(ping::run(args, cli.output)),
+        Command::Servers(args) => runtime::run(servers::run(args, cli.output)),
+        Command::Doctor(args) => runtime::run(doctor::run(args, given, cli.output)),
+        Command::DebugBundle(args) => runtime::run(debug_bundle::run(args, cli.output)),
+        Command::LogLevel(args) => runtime::run(log_level::run(args, cli.output)),
+        Command::Remove(args) => runtime::run(change::remove(args, cli.output)),
+        Command::Replace(args) => runtime::run(change::replace(args, cli.output)),
+        Command::RaiseLevel(args) => runtime::run(change::raise_level(args, cli.output)),
+        Command::TransferLeader(args) => runtime::run(change::transfer_leader(args, cli.output)),
+        Command::Mirror(args) => runtime::run(mirror::run(args, cli.output)),
+        Command::Trace(args) => runtime::run(trace::run(args, cli.output)),
+        Command::Backup(args) => runtime::run(backup::run(args, cli.output)),
+        Command::VerifyBackup(args) => runtime::run(backup::verify::run(args, cli.output)),
+        Command::Restore(args) => runtime::run(backup::restore::run(args, cli.output)),
+        Command::Verify(args) => runtime::run(verify::run(args, cli.output)),
+        Command::Recover(args) => runtime::run(recover::run(args, cli.output)),
+        Command::Trim(args) => runtime::run(admin::trim(args, cli.output)),
+        Command::Scrub(args) => runtime::run(scrub::run(args, cli.output)),
+        Command::Describe(args) => runtime::run(admin::describe(args, cli.output)),
+        Command::Fence(args) => runtime::run(admin::fence(args, cli.output)),
+        Command::Retention(args) => runtime::run(admin::retention(args, cli.output)),
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command()),
         Command::Certs(args) => certs::run(args, cli.output),
-        Command::K8sHook(args) => k8s_hook::run(args).await,
-        Command::Bench(args) => bench::run(args, cli.output).await,
+        Command::K8sHook(args) => runtime::run(k8s_hook::run(args)),
+        Command::Bench(args) => runtime::run(bench::run(args, cli.output)),
     }
 }

@@ -199,7 +199,9 @@ impl LogFiles {
                 }
                 committed = committed.max(scan.committed);
                 before = Some(scan.after.clone());
-                tail_bytes = bytes;
+                if next.is_none() {
+                    tail_bytes = bytes;
+                }
                 Some(scan)
             } else {
                 None

@@ -14,6 +14,9 @@ use std::sync::Arc;
 /// read finds its first record by the index.
 const SKIPPED_BYTES_MAX: usize = 256 << 10;
 
+/// Records always refer to the bytes of a batch of at most this size.
+const SHARED_BYTES_MAX: usize = 64 << 10;
+
 /// A record as the producer wrote it. This crate does not interpret `bytes`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
@@ -88,6 +91,8 @@ impl Reader {
                 }
                 // The payload decoded when it was appended, and its checksum matches, so it decodes again.
                 let batch = RecordBatch::decode(&payload).unwrap_or_default();
+                // A few records must not keep a large batch in memory.
+                let copies = payload.len() > SHARED_BYTES_MAX.max(2 * bytes_max.min(payload.len()));
                 for (offset, record) in (header.first_offset..end_offset).zip(batch.records) {
                     if offset < from_offset {
                         continue;
@@ -96,6 +101,11 @@ impl Reader {
                         return false;
                     }
                     bytes += record.len();
+                    let record = if copies && record.len() < payload.len() / 2 {
+                        Bytes::copy_from_slice(&record)
+                    } else {
+                        record
+                    };
                     out.push(Record { offset, term: header.id.term, append_time_ms: header.time_ms, bytes: record });
                 }
                 bytes < bytes_max && out.len() < records_max

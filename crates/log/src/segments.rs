@@ -5,7 +5,8 @@ use crate::config::Config;
 use crate::error::{Damage, ReadError};
 use crate::segment::files::{Segment, read_state};
 use crate::segment::name::path;
-use crate::segment::scan::{Scan, Unreadable, read_whole, scan};
+use crate::segment::scan::{Scan, scan_file};
+use crate::segment::window::Unreadable;
 use crate::state::checkpoint::Checkpoint;
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::path::{Path, PathBuf};
@@ -269,8 +270,8 @@ impl Segments {
     pub fn scan(&self, segment: &SegmentInfo, before: &Checkpoint, end: u64) -> Result<Scan, ReadError> {
         let store = path(&self.dir, segment.first_index, "store");
         let opened = self.disk.open(&store, OpenMode::Read).map_err(|error| Unreadable { position: 0, error });
-        let bytes = opened.and_then(|file| read_whole(&*file)).map_err(|unreadable| unreadable.at(&store))?;
-        let scan = scan(&bytes, segment.salt, before, Some(end - segment.first_index));
+        let scan = opened.and_then(|file| scan_file(&*file, segment.salt, before, Some(end - segment.first_index)));
+        let scan = scan.map_err(|unreadable| unreadable.at(&store))?;
         if scan.after.next_index() == end {
             return Ok(scan);
         }

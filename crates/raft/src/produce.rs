@@ -73,9 +73,8 @@ impl Node {
         call: Option<&Arc<Call>>,
         batch: impl Into<RecordBatch>,
     ) -> Result<Produced, ProduceError> {
-        let batch = batch.into();
-        self.check_size(&batch)?;
-        produced(self.persist(call, false, batch.encode().into()).await?)
+        let payload = self.encode(batch.into())?;
+        produced(self.persist(call, false, payload).await?)
     }
 
     /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
@@ -96,13 +95,12 @@ impl Node {
         call: Option<&Arc<Call>>,
         batch: impl Into<RecordBatch>,
     ) -> Result<Pending, ProduceError> {
-        let batch = batch.into();
-        self.check_size(&batch)?;
+        let payload = self.encode(batch.into())?;
         let leading = self.leader(clock::now() + self.config().leader_wait_max).await;
-        self.submit(&leading, call, false, batch.encode().into()).await
+        self.submit(&leading, call, false, payload).await
     }
 
-    fn check_size(&self, batch: &RecordBatch) -> Result<(), ProduceError> {
+    fn encode(&self, batch: RecordBatch) -> Result<CheckedBytes, ProduceError> {
         if batch.records.is_empty() {
             return Err(ProduceError::Empty);
         }
@@ -112,7 +110,7 @@ impl Node {
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
-        Ok(())
+        Ok(batch.encode().into())
     }
 
     /// Proposes a command of an administrator, and returns what the log did with it.

@@ -14,9 +14,6 @@ use seedlog_log::{self as log, EntryId, Reader, Record};
 use seedlog_runtime::{blocking, clock, select};
 use std::ops::Range;
 
-/// How many reads of clients use the disk at once. More would delay the writes on a slow disk.
-pub const READS_MAX: usize = 16;
-
 impl Node {
     /// Returns the records from `from_offset` on: at least one, at most `records_max`, and about `bytes_max` bytes at
     /// most. The first record is returned even if it is larger.
@@ -57,12 +54,9 @@ impl Node {
         loop {
             let (reader, read) = (self.log_store().reader().clone(), read.clone());
             let permit = self.reads().clone().acquire_owned().await.expect("it is never closed");
-            let read = move || {
-                // The read continues if its caller stops waiting.
-                let _permit = permit;
-                read(&reader)
-            };
-            let error = match blocking(read).await {
+            // The read continues if its caller stops waiting, and its result takes memory until the caller has it.
+            let read = move || (read(&reader), permit);
+            let error = match blocking(read).await.0 {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };

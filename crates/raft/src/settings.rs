@@ -1,6 +1,7 @@
 //! The settings of a node, and the configuration of openraft that follows from them.
 
 use seedlog_log::FeatureLevel;
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_trace::Tracer;
 use std::ops::{Range, RangeInclusive};
@@ -67,8 +68,8 @@ impl NodeConfig {
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
             produce_bytes_max: 4 << 20,
-            in_flight_bytes_max: 32 << 20,
-            recent_bytes_max: 16 << 20,
+            in_flight_bytes_max: Budget::current().in_flight_bytes(),
+            recent_bytes_max: Budget::current().recent_bytes(),
             reserve_bytes: 64 << 20,
             retention_check: Duration::from_secs(1),
             scrub_bytes_per_s: 4 << 20,

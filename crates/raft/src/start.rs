@@ -7,7 +7,6 @@ use crate::membership::handover;
 use crate::node::{Inner, Node, reason_of};
 use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
-use crate::read::READS_MAX;
 use crate::ready::{self, OwnMembership};
 use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready, StartContext};
@@ -30,6 +29,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
 use seedlog_log::{Config, EntryId, Identity, Opened, SegmentRepairer};
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{blocking, buggify, select, spawn, watch};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -125,7 +125,7 @@ impl Node {
                 state: storage.state,
                 disk_space: storage.disk_space,
                 in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
-                reads: Arc::new(Semaphore::new(READS_MAX)),
+                reads: Arc::new(Semaphore::new(Budget::current().reads())),
                 freed,
                 disk_full_refusals: watch::channel(0).0,
                 peer_streams_end: watch::channel(false).0,

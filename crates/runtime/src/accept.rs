@@ -1,31 +1,28 @@
 //! Accepts TCP connections, and leaves file descriptors for the log. A log that finds none for its next segment stops the
 //! node. The numbers are those of the process, as the limit of the operating system is.
 //!
-//! Connections to the HTTP port, which needs no certificate, cannot keep clients away from the gRPC port. Clients cannot
-//! keep the other nodes away from it.
+//! If too many connections are open, a new one replaces an old one, which [`Accounts`](crate::memory::Accounts) chooses.
+//! So nobody can keep health checks or the other nodes away by holding connections.
 
-use crate::client_memory::{Closing, closed_connections};
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;
-use crate::member_ips;
+use crate::memory::{Account, Charge, accounts};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
-use std::os::fd::AsRawFd;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
 
 /// A connection must send the beginning of its first request within this time.
 pub const FIRST_REQUEST_DEADLINE: Duration = Duration::from_secs(30);
-/// The most open connections of each port. A connection takes some memory, also while no request uses it.
-const CONNECTIONS_MAX: [u64; 2] = [10_000, 2_500];
-/// Connections to the gRPC port may use three quarters of the file descriptors, and those to the HTTP port a half.
-const FILES_KEPT_QUARTERS: [u64; 2] = [1, 2];
-/// The other nodes may open so many more connections to the gRPC port, and use half of the file descriptors that it
-/// keeps.
-const MEMBER_CONNECTIONS: u64 = 200;
+/// Connections leave a quarter of the file descriptors, and so many more.
+const FILES_KEPT: u64 = 24;
+/// The kernel takes no more bytes from the node while so many wait for the client. Its buffers count for the limit of
+/// a container, too.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// The pause after a failed accept. The cause, such as a lack of file descriptors, does not end at once.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The shortest time between two warnings with the same reason.
@@ -33,7 +30,8 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// How many reasons have such a time. The clients choose some of the words.
 const REASONS_MAX: usize = 64;
 
-static OPEN: [AtomicU64; 2] = [const { AtomicU64::new(0) }; 2];
+static OPEN: AtomicU64 = AtomicU64::new(0);
+static ENDED: Notify = Notify::const_new();
 static REFUSED: AtomicU64 = AtomicU64::new(0);
 static SILENT: AtomicU64 = AtomicU64::new(0);
 static FAILED: AtomicU64 = AtomicU64::new(0);
@@ -50,7 +48,7 @@ pub enum Port {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionCounts {
     pub open: u64,
-    /// Closed at once, because there were too many.
+    /// Closed because there were too many.
     pub refused: u64,
     /// Closed because no request came.
     pub silent: u64,
@@ -65,26 +63,28 @@ pub struct ConnectionCounts {
 pub fn connection_counts() -> ConnectionCounts {
     let [refused, silent, failed, flooding] =
         [&REFUSED, &SILENT, &FAILED, &FLOODING].map(|count| count.load(Ordering::Relaxed));
-    let open = OPEN.iter().map(|count| count.load(Ordering::Relaxed)).sum();
-    ConnectionCounts { open, refused, silent, failed, flooding, memory: closed_connections() }
+    let open = OPEN.load(Ordering::Relaxed);
+    ConnectionCounts { open, refused, silent, failed, flooding, memory: accounts().evicted() }
 }
 
 /// Counts a connection as open until it is dropped.
 #[derive(Debug)]
 pub struct OpenConnection {
-    port: Port,
-    closing: Closing,
+    buffers: Charge,
 }
 
 impl OpenConnection {
     pub(crate) fn new(port: Port) -> OpenConnection {
-        OPEN[port as usize].fetch_add(1, Ordering::Relaxed);
-        OpenConnection { port, closing: Closing::default() }
+        OPEN.fetch_add(1, Ordering::Relaxed);
+        let bytes = match port {
+            Port::Grpc => 96 << 10,
+            Port::Http => 48 << 10,
+        };
+        OpenConnection { buffers: accounts().open().charge(bytes) }
     }
 
-    /// Tells when the connection must close, because its client holds too much memory.
-    pub fn closing(&self) -> &Closing {
-        &self.closing
+    pub fn account(&self) -> &Account {
+        self.buffers.account()
     }
 
     /// Notes that the connection is closed because no request came.
@@ -100,26 +100,31 @@ impl OpenConnection {
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        OPEN[self.port as usize].fetch_sub(1, Ordering::Relaxed);
+        self.account().close();
+        OPEN.fetch_sub(1, Ordering::Relaxed);
+        ENDED.notify_waiters();
     }
 }
 
 /// Returns the next connection. Closes connections that are too many, and continues after errors.
 pub async fn accept(listener: &TcpListener, port: Port) -> (TcpStream, OpenConnection) {
     loop {
+        let files_max = open_files_max().unwrap_or(u64::MAX);
+        let max = (files_max - files_max / 4).saturating_sub(FILES_KEPT).max(8);
+        let ended = ENDED.notified();
+        if OPEN.load(Ordering::Relaxed) > max {
+            REFUSED.fetch_add(accounts().limit_connections(max as usize), Ordering::Relaxed);
+            warn("too many", &format!("closed connections: the limit of {files_max} open files allows {max}"));
+            ended.await;
+            continue;
+        }
         match listener.accept().await {
-            Ok((socket, peer)) => {
-                match excess(&socket, port, is_member(port, peer), open_files_max().unwrap_or(u64::MAX)) {
-                    None => {
-                        // Sends each small answer at once. If the option cannot be set, answers are slower.
-                        let _ = socket.set_nodelay(true);
-                        return (socket, OpenConnection::new(port));
-                    }
-                    Some(reason) => {
-                        REFUSED.fetch_add(1, Ordering::Relaxed);
-                        warn("too many", &format!("closed a new connection: {reason}"));
-                    }
-                }
+            Ok((socket, _)) => {
+                // Sends each small answer at once. If the option cannot be set, answers are slower.
+                let _ = socket.set_nodelay(true);
+                #[cfg(target_os = "linux")]
+                let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+                return (socket, OpenConnection::new(port));
             }
             // The client has closed the connection already.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -132,30 +137,6 @@ pub async fn accept(listener: &TcpListener, port: Port) -> (TcpStream, OpenConne
     }
 }
 
-/// Whether another node calls. A client on the same machine as a node counts as that node.
-fn is_member(port: Port, peer: SocketAddr) -> bool {
-    port == Port::Grpc && member_ips::contains(peer.ip())
-}
-
-/// Why the connection is one too many, if it is.
-fn excess(socket: &TcpStream, port: Port, is_member: bool, files_max: u64) -> Option<String> {
-    let (more_connections, more_files) = if is_member { (MEMBER_CONNECTIONS, files_max / 8) } else { (0, 0) };
-    let connections = OPEN[port as usize].load(Ordering::Relaxed);
-    let limit = CONNECTIONS_MAX[port as usize] + more_connections;
-    if connections >= limit {
-        return Some(format!("{connections} are open to the {port:?} port, and the limit is {limit}"));
-    }
-    // A new descriptor has the lowest free number, so all lower numbers are in use.
-    let files = u64::try_from(socket.as_raw_fd()).unwrap_or_default();
-    let limit = files_max - files_max / 4 * FILES_KEPT_QUARTERS[port as usize] + more_files;
-    (files >= limit).then(|| {
-        format!(
-            "the process has {files} open files; the limit is {files_max}, and the last {} are kept",
-            files_max - limit
-        )
-    })
-}
-
 /// Logs a warning, unless there was one for the same reason within the last minute.
 pub(crate) fn warn(reason: &str, what: &str) {
     let mut warned = WARNED.lock().expect("no holder panics");
@@ -163,26 +144,5 @@ pub(crate) fn warn(reason: &str, what: &str) {
     if warned.len() < REASONS_MAX && !warned.contains_key(reason) {
         warned.insert(reason.to_owned(), clock::now());
         tracing::warn!("{what}");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_connection_is_refused_when_only_the_descriptors_for_the_log_are_left() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (_client, accepted) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
-        let socket = accepted.unwrap().0;
-        let files = socket.as_raw_fd() as u64;
-        let enough = (files + 1) * 4 / 3 + 1;
-        assert_eq!(excess(&socket, Port::Grpc, false, enough), None);
-        assert!(excess(&socket, Port::Http, false, enough).is_some(), "the gRPC port must still get some");
-        let only_for_members = files * 4 / 3;
-        assert!(excess(&socket, Port::Grpc, false, only_for_members).is_some(), "the other nodes must still get some");
-        assert_eq!(excess(&socket, Port::Grpc, true, only_for_members), None);
-        let refused = excess(&socket, Port::Grpc, true, files).expect("too few");
-        assert!(refused.contains(&format!("{files} open files")), "{refused}");
     }
 }

@@ -12,8 +12,6 @@
 pub mod accept;
 mod blocking;
 pub mod buggify;
-#[cfg(not(madsim))]
-pub mod client_memory;
 pub mod clock;
 #[cfg(not(madsim))]
 mod dial;
@@ -21,6 +19,7 @@ pub mod disk;
 pub mod followed_files;
 pub mod histogram;
 pub mod member_ips;
+pub mod memory;
 pub mod process;
 pub mod rng;
 pub mod rpc;
@@ -37,7 +36,7 @@ pub mod watch;
 pub use blocking::{BlockingThread, blocking};
 pub use buggify::scaled;
 pub use rng::rng;
-pub use spawn::{JoinHandle, spawn};
+pub use spawn::{JoinHandle, Task, spawn};
 pub use udp::resolve;
 
 /// Used by the macros of this crate.

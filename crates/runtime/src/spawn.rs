@@ -1,4 +1,6 @@
 use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 pub use tokio::task::JoinHandle;
 
@@ -10,4 +12,32 @@ where
     F::Output: Send + 'static,
 {
     tokio::spawn(future)
+}
+
+/// A future that goes on while its owner does not poll it, and ends when its owner drops it.
+pub struct Task<T>(JoinHandle<T>);
+
+impl<T: Send + 'static> Task<T> {
+    pub fn spawn(future: impl Future<Output = T> + Send + 'static) -> Task<T> {
+        Task(spawn(future))
+    }
+}
+
+impl<T> Future for Task<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        match ready!(Pin::new(&mut self.0).poll(context)) {
+            Ok(output) => Poll::Ready(output),
+            // The runtime stops, and drops the owner, too.
+            Err(error) if error.is_cancelled() => Poll::Pending,
+            Err(error) => panic!("{error}"),
+        }
+    }
+}
+
+impl<T> Drop for Task<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }

@@ -5,6 +5,7 @@ use crate::produce::default_log;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Action, Identity};
+use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{Caller, Guard};
 use std::sync::Arc;
 use tonic::Status;
@@ -36,6 +37,10 @@ impl Service {
             let what = format!("the name of the log has {} bytes, the limit is {LOG_NAME_BYTES_MAX}", log.len());
             return Err(ApiError::Malformed { what });
         }
+        self.permit(actions, log).inspect(|()| self.caller().account.promote(Rank::Client))
+    }
+
+    fn permit(&self, actions: &[Action], log: &str) -> Result<(), ApiError> {
         let Some(acl) = self.acl() else { return Ok(()) };
         let Caller { address, identity, .. } = self.caller();
         let Some(identity) = identity.as_ref().filter(|identity| identity.is_client) else {
@@ -53,20 +58,28 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 /// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
 /// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing with
 /// the log cannot make the node read records.
-pub fn guard(acl: Acl) -> Guard {
-    Arc::new(move |path, caller| {
-        let service = path.split('/').nth(1).unwrap_or_default();
-        if service != seedlog_raft::PEER_SERVICE {
-            let client =
-                caller.identity.as_ref().filter(|identity| identity.is_client && service.starts_with("log.v1."));
-            // `GetServers` has its own answer for a caller without rights.
-            let Some(client) = client.filter(|_| path != "/log.v1.Log/GetServers") else { return Ok(()) };
-            let allowed = acl.check(&Identity::new(&client.subject), &ANY, "", shown(caller.address));
-            return allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() }.into());
-        }
+pub fn guard(acl: Option<Acl>) -> Guard {
+    Arc::new(move |path, caller| rank(acl.as_ref(), path, caller).map(|rank| caller.account.promote(rank)))
+}
+
+/// What a call of the method at `path` proves about its caller.
+fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> {
+    let service = path.split('/').nth(1).unwrap_or_default();
+    if service == seedlog_raft::PEER_SERVICE {
+        let Some(acl) = acl else { return Ok(Rank::Node) };
         let node = caller.identity.as_ref().filter(|identity| identity.is_node);
         let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not that of a node"))?;
         let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], "", shown(caller.address));
-        allowed.map_err(|refused| Status::permission_denied(refused.to_string()))
-    })
+        return allowed.map(|()| Rank::Node).map_err(|refused| Status::permission_denied(refused.to_string()));
+    }
+    // `GetServers` has its own answer for a caller without rights.
+    if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
+        return Ok(Rank::Stranger);
+    }
+    let Some(acl) = acl else { return Ok(Rank::Client) };
+    let Some(client) = caller.identity.as_ref().filter(|identity| identity.is_client) else {
+        return Ok(Rank::Stranger);
+    };
+    let allowed = acl.check(&Identity::new(&client.subject), &ANY, "", shown(caller.address));
+    allowed.map(|()| Rank::Client).map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() }.into())
 }

@@ -23,6 +23,8 @@ pub fn backup(
     service.may(Action::Admin, &request.log)?;
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
+        // One answer is in the channel, and the next one waits for it.
+        let _charge = service.caller().account.charge(2 * service.limits().batch_bytes_max);
         let done = seedlog_runtime::select! {
             () = answers.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),

@@ -6,7 +6,8 @@ use crate::service::Service;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
 use seedlog_api::{ApiError, with_position};
 use seedlog_auth::Action;
-use seedlog_runtime::{buggify, clock};
+use seedlog_runtime::memory::Charge;
+use seedlog_runtime::{Task, buggify, clock};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -81,29 +82,46 @@ impl Service {
     }
 
     async fn read(&self, offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
-        let records = self.records(offset, shape.records_max(), shape.bytes_max()).await?;
+        let (records, _) = self.records(offset, shape.records_max(), shape.bytes_max()).await?;
         Ok(shape.answer(records))
     }
 
-    /// Returns at least one record.
+    /// Returns at least one record, and the charge for the memory of the records.
+    ///
+    /// The read is a task, because the transport stops polling when a client does not read its answers. The read
+    /// would then keep one of the few places for reads, and its records would not count.
     pub(crate) async fn records(
         &self,
         from: u64,
         records_max: usize,
         bytes_max: usize,
-    ) -> Result<Vec<Record>, ApiError> {
+    ) -> Result<(Vec<Record>, Charge), ApiError> {
+        let service = self.clone();
+        Task::spawn(async move { service.decoded(from, records_max, bytes_max).await }).await
+    }
+
+    async fn decoded(
+        &self,
+        from: u64,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<(Vec<Record>, Charge), ApiError> {
         let records_max = if buggify!("few_records") { 1 } else { records_max };
         let kept = self.node().read(from, records_max, bytes_max).await.map_err(|error| self.read_error(error))?;
-        self.traffic().consumed.add(kept.len() as u64, kept.iter().map(|kept| kept.bytes.len() as u64).sum());
-        kept.into_iter()
-            .map(|kept| {
-                with_position(kept.bytes, kept.offset, kept.term, kept.append_time_ms).map_err(|error| {
-                    ApiError::Internal {
-                        what: format!("the record kept at offset {} does not decode: {error}", kept.offset),
-                    }
-                })
-            })
-            .collect()
+        let (mut records, mut bytes, mut elements) = (Vec::with_capacity(kept.len()), 0, 0);
+        for kept in kept {
+            bytes += kept.bytes.len();
+            let record = with_position(kept.bytes, kept.offset, kept.term, kept.append_time_ms).map_err(|error| {
+                ApiError::Internal { what: format!("the record at offset {} does not decode: {error}", kept.offset) }
+            })?;
+            elements += 1 + record.headers.len() + record.origins.len();
+            records.push(record);
+            if elements >= READ_RECORDS_MAX {
+                break;
+            }
+        }
+        self.traffic().consumed.add(records.len() as u64, bytes as u64);
+        Ok((records, self.caller().account.charge(bytes + elements * size_of::<Record>())))
     }
 
     /// The offset at which the request starts.

@@ -17,6 +17,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
 use seedlog_auth::Action;
 use seedlog_runtime::buggify;
+use seedlog_runtime::memory::Charge;
 use std::collections::VecDeque;
 
 /// How much one read fetches, and one message carries if the request sets `max_records` but no `max_bytes`. A larger
@@ -34,6 +35,8 @@ struct Tail {
     delivered: bool,
     /// Records that are read and not sent yet, for the shape with one record per message.
     ahead: VecDeque<Record>,
+    /// The memory of `ahead`.
+    charge: Charge,
     ended: bool,
     open: OpenTail,
 }
@@ -48,12 +51,16 @@ pub(crate) fn consume_stream(
     let shape = check(&request, AHEAD_BYTES)?;
     let open = service.traffic().begin_tail();
     let (next, ahead) = (None, VecDeque::new());
-    let tail = Tail { service, request, shape, next, delivered: false, ahead, ended: false, open };
+    let tail =
+        Tail { service, request, shape, next, delivered: false, ahead, charge: Charge::default(), ended: false, open };
     Ok(unfold(tail, |mut tail| async move {
         if tail.ended {
             return None;
         }
         let answer = tail.answer().await;
+        if tail.ahead.is_empty() {
+            (tail.ahead, tail.charge) = Default::default();
+        }
         tail.ended = answer.is_err();
         if let Some(next) = tail.next {
             tail.open.is_at(next - tail.ahead.len() as u64);
@@ -99,7 +106,8 @@ impl Tail {
             // The access control list may have changed since the stream began.
             self.service.may(Action::Consume, &self.request.log)?;
             match self.service.records(from, records_max, bytes_max).await {
-                Ok(records) => {
+                Ok((records, charge)) => {
+                    self.charge = charge;
                     let last = records.last().map_or(from, |record| record.offset);
                     self.next = Some(last + 1);
                     self.delivered = true;

@@ -73,8 +73,9 @@ impl Endpoints {
     }
 
     fn guarded(&self) -> Services {
-        let guard = self.acl.clone().map(guard);
-        guard.into_iter().fold(Services::new(), Services::guarded_by)
+        Services::new()
+            .guarded_by(guard(self.acl.clone()))
+            .without_memory(|error| ApiError::NotReady { what: error.to_string() }.into())
     }
 
     /// Sets the reason why the node does not serve yet, as text for people.

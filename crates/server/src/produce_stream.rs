@@ -27,6 +27,9 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tonic::Status;
 
+/// The memory of an unanswered request, without its records.
+const QUEUED_BYTES: usize = 1 << 10;
+
 type Answer = Result<ProduceResponse, Status>;
 
 /// A request whose answer is due. Most are outcomes, and a box for each would cost more than the space.
@@ -57,7 +60,9 @@ where
     let mut behind: VecDeque<Owed> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
     let mut taking = true;
+    let mut queues = service.caller().account.charge(0);
     loop {
+        queues.set((behind.capacity() + answered.capacity()) * QUEUED_BYTES);
         while let Some(answer) = answered.pop_front() {
             let last = answer.is_err();
             match answers.try_send(answer) {

@@ -185,10 +185,10 @@ pub struct Flags {
           value_name = "SIZE", help_heading = "Limits")]
     pub batch_bytes_max: String,
 
-    /// Maximum size of all records that the node has received and not answered; further requests wait
-    #[arg(long, env = "SEEDLOG_IN_FLIGHT_BYTES_MAX", default_value_t = size(defaults().in_flight_bytes_max as u64),
-          value_name = "SIZE", help_heading = "Limits")]
-    pub in_flight_bytes_max: String,
+    /// Memory of the node; its limits for requests and connections follow from it [default: the limit of the container,
+    /// or a quarter of the machine's memory]
+    #[arg(long, env = "SEEDLOG_MEMORY", value_name = "SIZE", help_heading = "Limits")]
+    pub memory: Option<String>,
 
     /// Maximum size of a segment file
     #[arg(long, env = "SEEDLOG_SEGMENT_BYTES_MAX", default_value_t = size(defaults().log.segment_bytes_max),
@@ -258,7 +258,7 @@ pub const NAMES: [&str; 35] = [
     "gossip-key-file",
     "record-bytes-max",
     "batch-bytes-max",
-    "in-flight-bytes-max",
+    "memory",
     "segment-bytes-max",
     "reserve-bytes",
     "heartbeat-ms",

@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::logs::{Logs, tell};
 use crate::node::{self, IfNotReady};
 use crate::output::{self, Output};
+use crate::runtime;
 use crate::signals::Signals;
 use clap::ArgMatches;
 use error::BadSetting;
@@ -37,13 +38,17 @@ impl From<BadSetting> for Failure {
     }
 }
 
-pub async fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
     let matches = given.subcommand_matches("agent").expect("the subcommand is `agent`");
     let settings = Settings::read(&args.flags, matches)?;
     environment::warn_of_misspelt();
     if args.print_config {
         return print::print(&settings.shown, format);
     }
+    runtime::run_node(settings.budget()?, serve(settings, logs, format))
+}
+
+async fn serve(settings: Settings, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
     let mut signals = Signals::install()?;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,

@@ -13,6 +13,7 @@ use crate::moment::Age;
 use crate::size::Size;
 use clap::ArgMatches;
 use seedlog_agent::{ClientAddrs, Config, Limits};
+use seedlog_runtime::memory::{self, Budget};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub struct Settings {
     insecure: Set<bool>,
     record_bytes_max: Set<Size>,
     batch_bytes_max: Set<Size>,
-    in_flight_bytes_max: Set<Size>,
+    memory: Set<Size>,
     segment_bytes_max: Set<Size>,
     reserve_bytes: Set<Size>,
     heartbeat_ms: Set<u64>,
@@ -74,7 +75,10 @@ impl Settings {
             security: Security::read(args, &mut layers)?,
             record_bytes_max: layers.with_default("record-bytes-max", &args.record_bytes_max)?,
             batch_bytes_max: layers.with_default("batch-bytes-max", &args.batch_bytes_max)?,
-            in_flight_bytes_max: layers.with_default("in-flight-bytes-max", &args.in_flight_bytes_max)?,
+            memory: layers.with_default(
+                "memory",
+                &args.memory.clone().unwrap_or_else(|| Size(memory::available()).to_string()),
+            )?,
             segment_bytes_max: layers.with_default("segment-bytes-max", &args.segment_bytes_max)?,
             reserve_bytes: layers.with_default("reserve-bytes", &args.reserve_bytes)?,
             heartbeat_ms: layers.with_default("heartbeat-ms", &args.heartbeat_ms)?,
@@ -85,6 +89,16 @@ impl Settings {
         settings.shown = layers.shown;
         settings.shown.sort_by_key(|shown| NAMES.iter().position(|name| *name == shown.name));
         Ok(settings)
+    }
+
+    /// # Errors
+    /// If the memory is too small for a node.
+    pub fn budget(&self) -> Result<Budget, BadSetting> {
+        Budget::new(self.memory.value.0).ok_or_else(|| {
+            let (given, least) = (&self.memory.value, Size(Budget::MIN.bytes() as u64));
+            let message = format!("memory is {given}, and a node and its container need at least {least}");
+            BadSetting::OutOfRange { message, from: self.memory.from.clone() }
+        })
     }
 
     /// # Errors
@@ -126,7 +140,7 @@ impl Settings {
             batch_bytes_max: bytes(&self.batch_bytes_max),
             ..config.limits
         };
-        config.in_flight_bytes_max = bytes(&self.in_flight_bytes_max);
+        config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);

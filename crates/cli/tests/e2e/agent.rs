@@ -125,9 +125,8 @@ fn a_value_of_the_wrong_kind_is_named_with_its_place_and_the_expected_kind() {
         ("--record-bytes-max", "5MiB", "record-bytes-max is 5242880, it must be from 1 to 4194240"),
         ("--batch-bytes-max", "1GiB", "batch-bytes-max is 1073741824, it must be from 1024 to 6291456"),
         ("--segment-bytes-max", "1", "segment-bytes-max is 1, it must be from 4096 to"),
-        ("--in-flight-bytes-max", "1MiB", "in-flight-bytes-max is 1048576, it must be from"),
-        ("--in-flight-bytes-max", "64MiB", "reserve-bytes is 67108864, it must be at least 68419584"),
-        ("--reserve-bytes", "1MiB", "unanswered produces (in-flight-bytes-max, 33554432)"),
+        ("--memory", "64MiB", "memory is 64MiB, and a node and its container need at least 192MiB"),
+        ("--reserve-bytes", "1MiB", "reserve-bytes is 1048576, it must be at least"),
     ];
     for (flag, value, wanted) in flags {
         let data = ["--data-dir", dir.path().to_str().unwrap()];

@@ -6,7 +6,8 @@ use crate::error::{OpenError, ReadError};
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, FrameHeader, STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::index::{Index, Row};
 use crate::segment::name::path;
-use crate::segment::scan::{self, Scan};
+use crate::segment::scan::{Scan, scan_file};
+use crate::segment::window::Unreadable;
 use crate::state::checkpoint::Checkpoint;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use std::io;
@@ -90,8 +91,8 @@ impl Segment {
     }
 
     /// `before` is the checkpoint before the first entry.
-    pub fn scan(&self, before: &Checkpoint) -> Result<Scan, scan::Unreadable> {
-        Ok(scan::scan(&scan::read_whole(&*self.file)?, self.salt, before, None))
+    pub fn scan(&self, before: &Checkpoint) -> Result<Scan, Unreadable> {
+        scan_file(&*self.file, self.salt, before, None)
     }
 }
 

@@ -7,3 +7,4 @@ pub(crate) mod frames;
 pub(crate) mod index;
 pub(crate) mod name;
 pub(crate) mod scan;
+pub(crate) mod window;

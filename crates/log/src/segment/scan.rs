@@ -1,14 +1,14 @@
 //! Reads a whole store from its first byte, checks everything, and stops at the first bad byte.
 
-use crate::error::{Damage, OpenError, ReadError};
-use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, Frame, STORE_HEADER_BYTES};
+use crate::error::{Damage, OpenError};
+use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, STORE_HEADER_BYTES};
 use crate::segment::index::Row;
+use crate::segment::window::{Unreadable, Window};
 use crate::state::checkpoint::Checkpoint;
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 /// The result of a scan.
 #[derive(Debug)]
@@ -42,20 +42,7 @@ pub(crate) struct LaterBatch {
     pub first_offset: Option<u64>,
 }
 
-/// A failed read.
-#[derive(Debug)]
-pub(crate) struct Unreadable {
-    pub position: u64,
-    pub error: io::Error,
-}
-
-impl Unreadable {
-    pub fn at(self, path: &Path) -> ReadError {
-        ReadError::Io { path: path.to_owned(), position: self.position, error: Arc::new(self.error) }
-    }
-}
-
-pub(crate) fn read_whole(file: &dyn File) -> Result<Bytes, Unreadable> {
+fn read_whole(file: &dyn File) -> Result<Bytes, Unreadable> {
     const CHUNK: usize = 1 << 20;
     let length = file.len().map_err(|error| Unreadable { position: 0, error })? as usize;
     let mut bytes = BytesMut::zeroed(length);
@@ -69,6 +56,22 @@ pub(crate) fn read_whole(file: &dyn File) -> Result<Bytes, Unreadable> {
 
 /// Scans the `bytes` of a whole store. Stops after `entries_max` entries, if set.
 pub(crate) fn scan(bytes: &Bytes, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
+    scan_window(&mut Window::whole(bytes), salt, before, entries_max)
+}
+
+/// As [`scan`], with only a part of the store in memory.
+pub(crate) fn scan_file(
+    file: &dyn File,
+    salt: u64,
+    before: &Checkpoint,
+    entries_max: Option<u64>,
+) -> Result<Scan, Unreadable> {
+    let mut window = Window::of(file)?;
+    let scan = scan_window(&mut window, salt, before, entries_max);
+    window.finish().map(|()| scan)
+}
+
+fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
     let mut scan = Scan {
         rows: Vec::new(),
         after: before.clone(),
@@ -80,7 +83,7 @@ pub(crate) fn scan(bytes: &Bytes, salt: u64, before: &Checkpoint, entries_max: O
     loop {
         let position = scan.end;
         let Some(batch) = batch_header(bytes, salt, position, scan.number(), scan.after.next_index()) else {
-            if !only_zeros(bytes, position) {
+            if !bytes.only_zeros(position) {
                 scan.bad = Some(scan.bad(bytes, salt, "no sound batch header"));
             }
             return scan;
@@ -110,9 +113,8 @@ impl Scan {
     }
 
     /// Checks the frame at `end` and adds it to the result. The error says what is wrong.
-    fn frame(&mut self, bytes: &Bytes, salt: u64, batch: u64) -> Result<(), &'static str> {
-        let at = (self.end as usize).min(bytes.len());
-        let frame = Frame::decode(&bytes.slice(at..), salt, self.end).map_err(|_| "a frame fails its checksum")?;
+    fn frame(&mut self, bytes: &mut Window<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
+        let frame = bytes.frame(salt, self.end).map_err(|_| "a frame fails its checksum")?;
         let header = frame.header;
         let (next_index, next_offset) = (self.after.next_index(), self.after.state.next_offset);
         let term_before = self.after.last.map_or(0, |last| last.term);
@@ -132,12 +134,11 @@ impl Scan {
         Ok(())
     }
 
-    fn bad(&self, bytes: &Bytes, salt: u64, what: &'static str) -> BadBytes {
-        let later = (self.end..bytes.len() as u64).step_by(8).find_map(|position| {
-            let batch = BatchHeader::decode(&bytes[position as usize..], salt, position)?;
+    fn bad(&self, bytes: &mut Window<'_>, salt: u64, what: &'static str) -> BadBytes {
+        let later = (self.end..bytes.end()).step_by(8).find_map(|position| {
+            let batch = bytes.batch_header(salt, position)?;
             (batch.number > self.number()).then(|| {
-                let frames = position as usize + BATCH_HEADER_BYTES;
-                let first = Frame::decode(&bytes.slice(frames.min(bytes.len())..), salt, frames as u64).ok();
+                let first = bytes.frame(salt, position + BATCH_HEADER_BYTES as u64).ok();
                 LaterBatch {
                     first_index: batch.first_index,
                     first_offset: first.map(|frame| frame.header.first_offset),
@@ -148,14 +149,8 @@ impl Scan {
     }
 }
 
-fn batch_header(bytes: &Bytes, salt: u64, position: u64, after: u64, first_index: u64) -> Option<BatchHeader> {
-    let at = (position as usize).min(bytes.len());
-    BatchHeader::decode(&bytes[at..], salt, position)
-        .filter(|batch| batch.number > after && batch.first_index == first_index)
-}
-
-fn only_zeros(bytes: &Bytes, position: u64) -> bool {
-    bytes[(position as usize).min(bytes.len())..].iter().all(|byte| *byte == 0)
+fn batch_header(bytes: &mut Window<'_>, salt: u64, position: u64, after: u64, first_index: u64) -> Option<BatchHeader> {
+    bytes.batch_header(salt, position).filter(|batch| batch.number > after && batch.first_index == first_index)
 }
 
 /// Reads the whole store at `path`.

@@ -37,7 +37,8 @@ impl Checkpoint {
         self.state.apply_step(step);
         self.last = Some(entry.id);
         if entry.kind == Kind::Membership {
-            self.membership = entry.payload.clone().into_bytes();
+            // The payload may be a part of a whole store in memory.
+            self.membership = Bytes::copy_from_slice(&entry.payload);
             self.membership_id = Some(entry.id);
         }
     }

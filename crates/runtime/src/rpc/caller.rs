@@ -1,16 +1,19 @@
 //! The caller of a gRPC or HTTP request, and the certificate that it showed.
 
+use crate::memory::Account;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The server puts this value into the extensions of each request.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Caller {
     pub address: Option<SocketAddr>,
     /// `None` on a connection without TLS.
     pub identity: Option<Arc<Identity>>,
     /// The host that the client called, without a port. `None` if it is not known, as in the simulation.
     pub host: Option<Arc<str>>,
+    /// Counts the memory of the caller's connection.
+    pub account: Account,
 }
 
 /// The owner of a client's certificate.

@@ -8,8 +8,8 @@
 use super::caller::Caller;
 use super::socket::Socket;
 use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection};
-use crate::client_memory::Closing;
 use crate::clock;
+use crate::memory::Transport;
 use futures_util::future::BoxFuture;
 use std::io;
 use std::io::IoSlice;
@@ -25,6 +25,7 @@ pub struct Gathering {
     socket: Socket,
     connection: OpenConnection,
     caller: Caller,
+    transport: Transport,
     /// How many bytes the client must still send before the deadline.
     awaited: usize,
     deadline: BoxFuture<'static, ()>,
@@ -35,7 +36,16 @@ pub struct Gathering {
 impl Gathering {
     pub fn new(socket: Socket, connection: OpenConnection, caller: Caller) -> Gathering {
         let deadline = Box::pin(clock::sleep(FIRST_REQUEST_DEADLINE));
-        Gathering { socket, connection, caller, awaited: PREFACE_BYTES, deadline, waited: false }
+        let caller = Caller { account: connection.account().clone(), ..caller };
+        let transport = Transport::new(&caller.account);
+        Gathering { socket, connection, caller, transport, awaited: PREFACE_BYTES, deadline, waited: false }
+    }
+
+    fn check_open(&self, context: &Context<'_>) -> io::Result<()> {
+        match self.caller.account.poll_closed(context) {
+            Poll::Ready(()) => Err(io::Error::other("the node needs the memory or the descriptor of this connection")),
+            Poll::Pending => Ok(()),
+        }
     }
 
     /// Returns `Pending` the first time, and puts this task at the end of the queue.
@@ -49,21 +59,22 @@ impl Gathering {
 }
 
 impl Connected for Gathering {
-    type ConnectInfo = (Caller, Closing);
+    type ConnectInfo = (Caller, Transport);
 
-    fn connect_info(&self) -> (Caller, Closing) {
-        (self.caller.clone(), self.connection.closing().clone())
+    fn connect_info(&self) -> (Caller, Transport) {
+        (self.caller.clone(), self.transport.clone())
     }
 }
 
 impl AsyncRead for Gathering {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let gathering = self.get_mut();
-        if gathering.connection.closing().poll_due(context).is_ready() {
-            return Poll::Ready(Err(io::Error::other("the client holds too much memory")));
-        }
+        gathering.check_open(context)?;
         let before = into.filled().len();
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
+        if read.is_ready() {
+            gathering.transport.received(into.filled().len() - before);
+        }
         if gathering.awaited > 0 {
             gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);
             if read.is_pending() && gathering.deadline.as_mut().poll(context).is_ready() {
@@ -86,6 +97,7 @@ impl AsyncWrite for Gathering {
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let gathering = self.get_mut();
+        gathering.check_open(context)?;
         ready!(gathering.let_others_go_first(context));
         let written = Pin::new(&mut gathering.socket).poll_write_vectored(context, bytes);
         if written.is_ready() && bytes.first().is_some_and(|first| says_calm_down(first)) {
@@ -102,10 +114,12 @@ impl AsyncWrite for Gathering {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let gathering = self.get_mut();
         gathering.waited = false;
-        Pin::new(&mut gathering.socket).poll_flush(context)
+        gathering.check_open(context)?;
+        Pin::new(&mut gathering.socket).poll_flush(context).map_ok(|()| gathering.transport.flushed())
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_open(context)?;
         Pin::new(&mut self.get_mut().socket).poll_shutdown(context)
     }
 }

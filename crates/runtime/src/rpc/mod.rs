@@ -40,7 +40,7 @@ pub type OnUndecodable = Arc<dyn Fn(&str) + Send + Sync>;
 /// How long a stopping server waits for open calls.
 pub const DRAIN_MAX: Duration = Duration::from_secs(5);
 
-/// The windows of HTTP/2's flow control: how many bytes the server buffers for one stream, and for all streams of one
+/// The windows of HTTP/2's flow control: how many bytes a client buffers for one stream, and for all streams of one
 /// connection.
 #[cfg(not(madsim))]
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;

@@ -4,9 +4,9 @@ use super::caller::{Caller, Guard};
 use super::gathering::Gathering;
 use super::socket::Socket;
 use super::undecodable::Blaming;
-use super::{CONNECTION_WINDOW_BYTES, DRAIN_MAX, FRAME_BYTES_MAX, OnUndecodable, Refusal, STREAM_WINDOW_BYTES};
+use super::{DRAIN_MAX, FRAME_BYTES_MAX, OnUndecodable, Refusal};
 use crate::accept::{Port, accept};
-use crate::client_memory::{self, Closing, Parts};
+use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes};
 use crate::tls::{Handshakes, ServerTls};
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
@@ -14,7 +14,7 @@ use futures_util::{FutureExt as _, stream};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::Notify;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::header::CONTENT_TYPE;
@@ -55,6 +56,7 @@ pub struct Services {
     names: BTreeSet<&'static str>,
     refusal: Option<Refusal>,
     guard: Option<Guard>,
+    no_memory: Option<fn(NoMemory) -> Status>,
     on_undecodable: Option<OnUndecodable>,
 }
 
@@ -81,6 +83,12 @@ impl Services {
         Services { guard: Some(guard), ..self }
     }
 
+    /// A request for which there is no memory gets the status of `refuse`. Without it, the status is UNAVAILABLE.
+    #[must_use]
+    pub fn without_memory(self, refuse: fn(NoMemory) -> Status) -> Services {
+        Services { no_memory: Some(refuse), ..self }
+    }
+
     /// Tells `on_undecodable` about the services that are added from now on.
     #[must_use]
     pub fn on_undecodable(self, on_undecodable: OnUndecodable) -> Services {
@@ -104,20 +112,14 @@ impl Services {
         Services { routes: self.routes.add_service(service), ..self }
     }
 
-    fn call(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        let name = request.uri().path().split('/').nth(1).unwrap_or_default();
-        if let Some(guard) = &self.guard {
-            let nobody = Caller::default();
-            if let Err(refused) = guard(request.uri().path(), request.extensions().get().unwrap_or(&nobody)) {
-                return std::future::ready(Ok(refused.into_http())).boxed();
-            }
+    /// Asks the guard, which also sets the rank of the connection. Without a guard, every caller is a client.
+    fn admit(&self, path: &str, caller: &Caller) -> Result<(), Status> {
+        match &self.guard {
+            Some(guard) => guard(path, caller)?,
+            None => caller.account.promote(Rank::Client),
         }
-        if let Some(refusal) = &self.refusal
-            && !self.names.contains(name)
-        {
-            return std::future::ready(Ok(refusal().into_http())).boxed();
-        }
-        self.routes.clone().call(request).boxed()
+        let name = path.split('/').nth(1).unwrap_or_default();
+        self.refusal.as_ref().filter(|_| !self.names.contains(name)).map_or(Ok(()), |refusal| Err(refusal()))
     }
 }
 
@@ -138,20 +140,39 @@ impl Service<Request<Body>> for Current {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let (caller, connection) = request.extensions_mut().remove::<(Caller, Closing)>().unwrap_or_default();
-        let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
-        request.extensions_mut().insert(caller);
+        let (caller, transport) = request.extensions_mut().remove::<(Caller, Transport)>().unwrap_or_default();
+        let account = caller.account.clone();
+        let call = account.charge(call_bytes(&request));
+        if account.is_closed() {
+            return ready(Ok(Status::unavailable("the node closes this connection").into_http())).boxed();
+        }
         let is_grpc = |content_type: &[u8]| content_type.starts_with(b"application/grpc");
         let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|given| is_grpc(given.as_bytes()));
-        let parts = if is_grpc { Parts::Messages(Default::default()) } else { Parts::Whole(0) };
-        let request = request.map(|body| Body::new(client_memory::Request::new(body, parts, &connection)));
-        let answered = match &self.http {
-            Some(http) if !is_grpc => http(request).map(Ok).boxed(),
-            _ => self.services.borrow().call(request),
+        let (services, http) = (self.services.borrow(), self.http.as_ref().filter(|_| !is_grpc));
+        if http.is_none()
+            && let Err(refused) = services.admit(request.uri().path(), &caller)
+        {
+            transport.answered();
+            return ready(Ok(refused.into_http())).boxed();
+        }
+        let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
+        request.extensions_mut().insert(caller);
+        let reservation = Arc::default();
+        let counted = |body| memory::Request::new(body, transport.clone());
+        let answered = match http {
+            Some(http) => http(request.map(counted).map(Body::new)).map(Ok).boxed(),
+            None if account.rank() == Rank::Node => return services.routes.clone().call(request).boxed(),
+            None => {
+                let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
+                let messages = |body| counted(body).of_messages(&account, &reservation, refuse);
+                services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
+            }
         };
         async move {
-            let (head, body) = answered.await?.into_parts();
-            Ok(Response::from_parts(head, Body::new(client_memory::Answer::new(body, &connection).await)))
+            let answer = answered.await?;
+            drop(reservation);
+            transport.answered();
+            Ok(answer.map(|body| Body::new(Answer::new(body, call, is_grpc))))
         }
         .boxed()
     }
@@ -168,13 +189,13 @@ impl Incoming {
         match self {
             Incoming::Plain(listener) => {
                 let (socket, connection) = accept(listener, Port::Grpc).await;
-                let caller = Caller { address: socket.peer_addr().ok(), identity: None, host: None };
+                let caller = Caller { address: socket.peer_addr().ok(), ..Caller::default() };
                 Gathering::new(Socket::Plain(socket), connection, caller)
             }
             Incoming::Tls(handshakes) => {
                 let accepted = handshakes.next().await;
                 let address = accepted.stream.get_ref().0.peer_addr().ok();
-                let caller = Caller { address, identity: Some(Arc::new(accepted.identity)), host: None };
+                let caller = Caller { address, identity: Some(Arc::new(accepted.identity)), ..Caller::default() };
                 Gathering::new(Socket::Tls(Box::new(accepted.stream)), accepted.connection, caller)
             }
         }
@@ -229,9 +250,11 @@ impl Listener {
             let accepted = incoming.next().await;
             Some((Ok::<_, io::Error>(accepted), incoming))
         };
+        let window_bytes = Budget::current().window_bytes() as u32;
         let serve = Server::builder()
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .initial_stream_window_size(window_bytes)
+            // Calls that wait for memory must not fill the window of a call that has it.
+            .initial_connection_window_size(window_bytes * STREAMS_PER_CONNECTION_MAX)
             .max_frame_size(FRAME_BYTES_MAX)
             .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
             .http2_max_local_error_reset_streams(Some(INVALID_STREAMS_MAX))

@@ -68,6 +68,12 @@ impl Services {
         self
     }
 
+    /// The simulation counts no memory.
+    #[must_use]
+    pub fn without_memory(self, _: fn(crate::memory::NoMemory) -> tonic::Status) -> Services {
+        self
+    }
+
     /// Adds a generated server, such as `LogServer::new(..)`.
     #[allow(clippy::should_implement_trait)]
     pub fn add<S>(mut self, service: S) -> Services

@@ -97,6 +97,7 @@ async fn handshake(
     has_begun: Arc<AtomicBool>,
 ) -> Option<Accepted> {
     let address = socket.peer_addr().map_or_else(|_| "a client".to_owned(), |address| address.to_string());
+    let account = connection.account().clone();
     let shaken = async {
         if !speaks_tls(&mut socket).await? {
             return Ok(None);
@@ -107,7 +108,11 @@ async fn handshake(
         let identity = tls.identity(stream.get_ref().1.peer_certificates().unwrap_or_default());
         Ok::<_, io::Error>(Some(Accepted { stream, connection, identity: identity.map_err(io::Error::other)? }))
     };
-    let (refusal, why) = match clock::timeout(HANDSHAKE_MAX, shaken).await {
+    let shaken = crate::select! {
+        () = account.closed() => return None,
+        shaken = clock::timeout(HANDSHAKE_MAX, shaken) => shaken,
+    };
+    let (refusal, why) = match shaken {
         Ok(Ok(Some(accepted))) => return Some(accepted),
         Ok(Ok(None)) => (Refusal::Plaintext, "it does not speak TLS".to_owned()),
         Ok(Err(error)) => (Refusal::of(&error), to_server(&error)),

@@ -12,6 +12,8 @@ pub fn json(answer: &impl Serialize) -> Response {
 pub fn json_with(status: StatusCode, answer: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(answer).expect("strings and numbers always encode");
     body.push(b'\n');
+    // Only the length counts for the memory of the connection.
+    body.shrink_to_fit();
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

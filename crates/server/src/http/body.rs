@@ -2,18 +2,19 @@
 
 use super::failure::Failure;
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::stopping::Stopping;
+use crate::service::Service;
 use axum::body::{Body, HttpBody};
 use axum::http::{HeaderMap, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
-use seedlog_api::ApiError;
+use seedlog_api::{ApiError, ELEMENTS_MAX};
 use seedlog_runtime::clock;
+use seedlog_runtime::memory::{RESERVED_FROM_BYTES, Reservation, reservations};
 use seedlog_runtime::text::without_bom;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
 use std::marker::PhantomData;
@@ -21,9 +22,6 @@ use std::time::Duration;
 
 /// The body must arrive within this time.
 const BODY_DEADLINE: Duration = Duration::from_secs(30);
-
-/// The most records in one request.
-const ELEMENTS_MAX: usize = 1 << 18;
 
 pub const NO_BODY: Bytes = Bytes::new();
 
@@ -40,30 +38,80 @@ pub enum BadBody {
     Field { field: String, what: &'static str },
 }
 
-/// Reads the whole body. A stopping node does not wait for the rest of a body.
-pub async fn read(body: Body, headers: &HeaderMap, stopping: &Stopping) -> Result<Bytes, Failure> {
+/// Reads the whole body. A large one has a reservation of memory, which ends with the bytes. A stopping node does not
+/// wait for the rest of a body.
+pub async fn read(body: Body, headers: &HeaderMap, service: &Service) -> Result<Bytes, Failure> {
     let announced = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if let Some(bytes) = announced.filter(|bytes: &u64| *bytes > MESSAGE_BYTES_MAX as u64) {
         return Err(Failure::BodyTooLarge { bytes });
     }
-    let arrived = async {
-        let mut chunks = body.into_data_stream();
-        let mut whole = BytesMut::new();
-        while let Some(chunk) = chunks.next().await {
-            whole.extend_from_slice(&chunk.map_err(|error| Failure::BodyBroken { error: error.to_string() })?);
-            if whole.len() > MESSAGE_BYTES_MAX {
-                return Err(Failure::BodyTooLarge { bytes: whole.len() as u64 });
-            }
-        }
-        Ok(whole.freeze())
-    };
     let arrived = clock::timeout(BODY_DEADLINE, async {
         seedlog_runtime::select! {
-            arrived = arrived => arrived,
-            () = stopping.wait() => Err(ApiError::ShuttingDown.into()),
+            arrived = collect(body, announced, service) => arrived,
+            () = service.stopping().wait() => Err(ApiError::ShuttingDown.into()),
         }
     });
     arrived.await.unwrap_or(Err(Failure::BodyLate { after: BODY_DEADLINE }))
+}
+
+async fn collect(body: Body, announced: Option<u64>, service: &Service) -> Result<Bytes, Failure> {
+    let mut chunks = body.into_data_stream();
+    let mut whole = Reserved { bytes: BytesMut::new(), reservation: None };
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(|error| Failure::BodyBroken { error: error.to_string() })?;
+        let bytes = whole.bytes.len() + chunk.len();
+        if bytes > MESSAGE_BYTES_MAX {
+            return Err(Failure::BodyTooLarge { bytes: bytes as u64 });
+        }
+        if bytes >= RESERVED_FROM_BYTES && whole.reservation.is_none() {
+            let length = announced.map_or(MESSAGE_BYTES_MAX, |bytes| bytes as usize);
+            match reservations().reserve(service.caller().account.clone(), length).await {
+                Ok(reservation) => whole.reservation = Some(reservation),
+                Err(refused) => {
+                    drop((whole, chunk));
+                    // Most clients read the answer only after they have sent the whole request.
+                    while let Some(Ok(_)) = chunks.next().await {}
+                    return Err(ApiError::NotReady { what: refused.to_string() }.into());
+                }
+            }
+            whole.bytes.reserve(length.saturating_sub(whole.bytes.len()));
+        }
+        whole.bytes.extend_from_slice(&chunk);
+    }
+    whole.reservation.iter().for_each(Reservation::arrived);
+    // The smallest object, with its comma, has three bytes.
+    let objects = if whole.bytes.len() > 3 * ELEMENTS_MAX { inner_objects(&whole.bytes) } else { 0 };
+    if objects > ELEMENTS_MAX {
+        let what = format!("the request has {objects} records and headers, the limit is {ELEMENTS_MAX}");
+        return Err(ApiError::Malformed { what }.into());
+    }
+    Ok(Bytes::from_owner(whole))
+}
+
+struct Reserved {
+    bytes: BytesMut,
+    reservation: Option<Reservation>,
+}
+
+impl AsRef<[u8]> for Reserved {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// The number of objects inside a JSON object.
+fn inner_objects(json: &[u8]) -> usize {
+    let (mut objects, mut in_string, mut is_escaped) = (0_usize, false, false);
+    for byte in json {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b'{' if !in_string => objects += 1,
+            _ => {}
+        }
+    }
+    objects.saturating_sub(1)
 }
 
 /// Whether the request has no body, by its headers. Reads nothing.
@@ -93,28 +141,6 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
 /// For an optional field: it may be missing, but not null.
 pub fn given<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
-}
-
-/// For an optional array, as [`given`]. A short text can have very many empty elements, which would take much memory.
-pub fn few<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<T>>, D::Error> {
-    struct Elements<T>(PhantomData<T>);
-    impl<'de, T: Deserialize<'de>> Visitor<'de> for Elements<T> {
-        type Value = Vec<T>;
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a sequence")
-        }
-        fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Vec<T>, A::Error> {
-            let mut few = Vec::new();
-            while let Some(element) = elements.next_element()? {
-                if few.len() == ELEMENTS_MAX {
-                    return Err(A::Error::custom(format!("more than {ELEMENTS_MAX} elements in one array")));
-                }
-                few.push(element);
-            }
-            Ok(few)
-        }
-    }
-    deserializer.deserialize_seq(Elements(PhantomData)).map(Some)
 }
 
 /// Parses the body, which must be one JSON object.
@@ -189,5 +215,10 @@ pub mod tests {
             }
             BadBody::Field { field, .. } => !field.is_empty() && message.starts_with(field.as_str()),
         }
+    }
+
+    #[test]
+    fn braces_in_strings_are_no_objects() {
+        assert_eq!(super::inner_objects(br#"{"records":[{"value_text":"{\"{\\"},{"headers":[{}]}]}"#), 3);
     }
 }

@@ -10,15 +10,14 @@ use crate::endpoints::Stage;
 use crate::stopping::Stopping;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::response::Response;
+use axum::http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Port, accept};
-use seedlog_runtime::client_memory::{self, Parts};
+use seedlog_runtime::memory::{Answer, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -38,6 +37,8 @@ const STREAMS_PER_CONNECTION_MAX: u32 = 64;
 const IDLE_MAX_AT_STOP: Duration = Duration::from_millis(500);
 /// The buffers of one connection: limits the head of a request, and the answer bytes that the socket has not taken.
 const CONNECTION_BYTES_MAX: usize = 16 << 10;
+/// How many bytes of a request HTTP/2 may buffer.
+const WINDOW_BYTES: u32 = 64 << 10;
 
 /// A bound listener that does not serve yet.
 pub struct HttpListener {
@@ -85,17 +86,19 @@ async fn serve_connection(
     stopping: Stopping,
 ) {
     let requests = Arc::new(Requests::default());
-    let (counted, closing) = (requests.clone(), connection.closing().clone());
-    let caller = Caller { address: socket.peer_addr().ok(), ..Caller::default() };
+    let (counted, account) = (requests.clone(), connection.account().clone());
+    let caller = Caller { address: socket.peer_addr().ok(), account, ..Caller::default() };
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
+        let window = if request.version() == Version::HTTP_2 { WINDOW_BYTES as usize } else { 0 };
+        let call = caller.account.charge(call_bytes(&request) + window);
         request.extensions_mut().insert(caller.clone());
-        let (stage, under_way) = (stage.borrow().clone(), UnderWay::new(counted.clone()));
-        let (hosts, closing) = (hosts.clone(), closing.clone());
+        let request = Some(request).filter(|_| !caller.account.is_closed());
+        let (stage, hosts, under_way) = (stage.borrow().clone(), hosts.clone(), UnderWay::new(counted.clone()));
         async move {
-            let counted = |body| Body::new(client_memory::Request::new(body, Parts::Whole(0), &closing));
-            let (head, body) = routes::answer(stage, &hosts, request.map(counted)).await.into_parts();
+            let request = request.ok_or("the node closes this connection")?;
+            let answer = Box::pin(routes::answer(stage, &hosts, request.map(Body::new))).await;
             drop(under_way);
-            Ok::<_, Infallible>(Response::from_parts(head, client_memory::Answer::new(body, &closing).await))
+            Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
         }
     });
     let builder = builder();
@@ -104,7 +107,7 @@ async fn serve_connection(
         ended = served.as_mut() => Some(ended),
         () = stopping.wait() => None,
         () = requests.are_late() => return connection.was_silent(),
-        () = connection.closing().due() => return,
+        () = connection.account().closed() => return,
     };
     if let Some(ended) = ended {
         if let Err(error) = ended {
@@ -139,6 +142,8 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .keep_alive_interval(KEEPALIVE_EVERY)
         .keep_alive_timeout(KEEPALIVE_MAX)
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES * STREAMS_PER_CONNECTION_MAX)
         .max_send_buf_size(CONNECTION_BYTES_MAX);
     builder
 }

@@ -1,7 +1,7 @@
 //! `/v1/records`: produce and consume, with the same options as in gRPC.
 
 use super::answer;
-use super::body::{BadBody, Object, decoded, few, given, json};
+use super::body::{BadBody, Object, decoded, given, json};
 use super::failure::Failure;
 use super::query::{BadQuery, Query};
 use super::whole::Whole;
@@ -29,7 +29,7 @@ const PRODUCE: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_
 struct ProduceIn {
     #[serde(default, deserialize_with = "given")]
     record: Option<Object<RecordIn>>,
-    #[serde(default, deserialize_with = "few")]
+    #[serde(default, deserialize_with = "given")]
     records: Option<Vec<Object<RecordIn>>>,
     #[serde(default, deserialize_with = "given")]
     expected_offset: Option<Whole<u64>>,

@@ -184,7 +184,7 @@ async fn serve(
         service.may_see("")?;
     }
     let body = match endpoint.takes_body() {
-        true => body::read(body, &parts.headers, service.stopping()).await?,
+        true => body::read(body, &parts.headers, &service).await?,
         false if body::is_empty(&body) => NO_BODY,
         false => return Err(Failure::BodyUnasked { path: parts.uri.path().to_owned() }),
     };

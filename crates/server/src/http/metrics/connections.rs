@@ -4,6 +4,7 @@ use super::page::Page;
 use prometheus_client::registry::Unit;
 use seedlog_auth::Acl;
 use seedlog_runtime::accept::{ConnectionCounts, connection_counts};
+use seedlog_runtime::memory::{Budget, accounts, reservations};
 use seedlog_runtime::process::{ProcessNumbers, process_numbers};
 use seedlog_runtime::tls::{CertificateState, HandshakeCounts, certificate_state, handshake_counts};
 
@@ -12,6 +13,10 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn add(page: &mut Page) {
     page.info("build", "The version of the program", &[("version", VERSION)]);
     add_connections(page, connection_counts());
+    page.bytes("memory_limit", "The memory that the node may use", Budget::current().bytes() as u64);
+    page.bytes("connection_memory", "Memory of the connections and calls of clients", accounts().bytes() as u64);
+    page.bytes("request_memory", "Memory that is reserved for large requests", reservations().bytes() as u64);
+    page.counter("memory_refusals", "Large requests that were refused for lack of memory", reservations().refused());
     let HandshakeCounts(counts) = handshake_counts();
     let help = "Connections that ended before their first request, because the TLS handshake failed";
     let counts = counts.into_iter().map(|(reason, count)| (reason.to_owned(), count));
@@ -24,7 +29,7 @@ pub fn add(page: &mut Page) {
 
 fn add_connections(page: &mut Page, counts: ConnectionCounts) {
     page.gauge("open_connections", "Open connections of clients and other nodes, gRPC and HTTP", counts.open);
-    page.counter("refused_connections", "Connections closed at once, because too many were open", counts.refused);
+    page.counter("refused_connections", "Connections closed because too many were open", counts.refused);
     page.counter("silent_connections", "Connections closed because no request came within 30 s", counts.silent);
     let help = "Connections closed because the client reset too many calls or sent too many headers";
     page.counter("flooding_connections", help, counts.flooding);

@@ -17,13 +17,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-const FROM_THE_START_ON: [(&str, &str); 22] = [
+const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_build", "info"),
     ("seedlog_open_connections", "gauge"),
     ("seedlog_refused_connections", "counter"),
     ("seedlog_silent_connections", "counter"),
     ("seedlog_flooding_connections", "counter"),
     ("seedlog_memory_connections", "counter"),
+    ("seedlog_memory_limit_bytes", "gauge"),
+    ("seedlog_connection_memory_bytes", "gauge"),
+    ("seedlog_request_memory_bytes", "gauge"),
+    ("seedlog_memory_refusals", "counter"),
     ("seedlog_failed_accepts", "counter"),
     ("seedlog_failed_handshakes", "counter"),
     ("seedlog_rejected_certificates", "counter"),

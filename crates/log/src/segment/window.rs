@@ -1,0 +1,92 @@
+//! The part of a store that a scan has in memory.
+
+use crate::error::ReadError;
+use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault};
+use bytes::{Bytes, BytesMut};
+use seedlog_runtime::disk::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+const READ_BYTES: usize = 1 << 20;
+
+/// A failed read.
+#[derive(Debug)]
+pub(crate) struct Unreadable {
+    pub position: u64,
+    pub error: io::Error,
+}
+
+impl Unreadable {
+    pub fn at(self, path: &Path) -> ReadError {
+        ReadError::Io { path: path.to_owned(), position: self.position, error: Arc::new(self.error) }
+    }
+}
+
+/// After a failed read, the store seems to end, and [`Window::finish`] has the error.
+pub(crate) struct Window<'a> {
+    /// `None` if `bytes` is the whole store.
+    file: Option<&'a dyn File>,
+    end: u64,
+    position: u64,
+    bytes: Bytes,
+    failed: Option<Unreadable>,
+}
+
+impl<'a> Window<'a> {
+    pub fn whole(bytes: &Bytes) -> Window<'a> {
+        Window { file: None, end: bytes.len() as u64, position: 0, bytes: bytes.clone(), failed: None }
+    }
+
+    pub fn of(file: &'a dyn File) -> Result<Window<'a>, Unreadable> {
+        let end = file.len().map_err(|error| Unreadable { position: 0, error })?;
+        Ok(Window { file: Some(file), end, position: 0, bytes: Bytes::new(), failed: None })
+    }
+
+    /// The length of the store.
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+
+    pub fn finish(self) -> Result<(), Unreadable> {
+        self.failed.map_or(Ok(()), Err)
+    }
+
+    pub fn batch_header(&mut self, salt: u64, position: u64) -> Option<BatchHeader> {
+        BatchHeader::decode(&self.at(position, BATCH_HEADER_BYTES), salt, position)
+    }
+
+    pub fn frame(&mut self, salt: u64, position: u64) -> Result<Frame, FrameFault> {
+        match Frame::decode(&self.at(position, FRAME_HEADER_BYTES), salt, position) {
+            Err(FrameFault::Short(needed)) => Frame::decode(&self.at(position, needed), salt, position),
+            frame => frame,
+        }
+    }
+
+    /// Whether the store has only zeros from `position` on.
+    pub fn only_zeros(&mut self, mut position: u64) -> bool {
+        loop {
+            let bytes = self.at(position, 1);
+            if bytes.is_empty() || bytes.iter().any(|byte| *byte != 0) {
+                return bytes.is_empty();
+            }
+            position += bytes.len() as u64;
+        }
+    }
+
+    /// The bytes from `position` on: at least `needed`, unless the store ends earlier.
+    fn at(&mut self, position: u64, needed: usize) -> Bytes {
+        if position >= self.end || self.failed.is_some() {
+            return Bytes::new();
+        }
+        let rest = (self.end - position) as usize;
+        let is_held =
+            self.position <= position && position + needed.min(rest) as u64 <= self.position + self.bytes.len() as u64;
+        if let Some(file) = self.file.filter(|_| !is_held) {
+            let mut bytes = BytesMut::zeroed(needed.max(READ_BYTES).min(rest));
+            self.failed = file.read_exact_at(&mut bytes, position).err().map(|error| Unreadable { position, error });
+            (self.position, self.bytes) = (position, bytes.freeze());
+        }
+        self.bytes.slice((position - self.position) as usize..)
+    }
+}

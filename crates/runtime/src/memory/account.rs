@@ -1,0 +1,282 @@
+//! Counts the memory of each connection, and chooses the connections to close when there is too much.
+
+use super::Budget;
+use crate::clock::{self, Instant};
+use futures_util::task::AtomicWaker;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::task::{Context, Poll};
+
+/// Strangers are closed first while they have more than one part in so many. They keep this part, because each new
+/// connection and each health check is a stranger.
+const STRANGERS_PARTS: usize = 8;
+
+/// What the node knows about the other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// The connection has made no call that needs a permission and has it.
+    Stranger,
+    Client,
+    /// Another node. Raft limits what it holds, so its connection is neither counted nor closed.
+    Node,
+}
+
+/// The accounts of all connections of the process.
+pub fn accounts() -> &'static Accounts {
+    static ALL: LazyLock<Accounts> = LazyLock::new(|| Accounts::new(Budget::current().charged_bytes()));
+    &ALL
+}
+
+#[derive(Debug, Default)]
+pub struct Accounts {
+    bytes_max: usize,
+    bytes: AtomicUsize,
+    opened: AtomicU64,
+    evicted: AtomicU64,
+    /// A thread locks this map before it locks an account.
+    open: Mutex<BTreeMap<u64, Arc<Shared>>>,
+}
+
+/// The account of one connection. Clones share it. The default account has no connection and counts nothing.
+#[derive(Clone, Default)]
+pub struct Account(Option<(&'static Accounts, Arc<Shared>)>);
+
+#[derive(Debug)]
+struct Shared {
+    number: u64,
+    state: Mutex<State>,
+    connection: AtomicWaker,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct State {
+    bytes: usize,
+    rank: Rank,
+    is_closed: bool,
+    /// When the connection was opened, or last freed memory.
+    active: Instant,
+}
+
+impl State {
+    fn counted_bytes(&self) -> usize {
+        if self.is_closed || self.rank == Rank::Node { 0 } else { self.bytes }
+    }
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().expect("no holder panics")
+}
+
+impl Accounts {
+    pub(super) fn new(bytes_max: usize) -> Accounts {
+        Accounts { bytes_max, ..Accounts::default() }
+    }
+
+    /// Opens the account of a new connection, which must call [`Account::close`] when it ends.
+    pub fn open(&'static self) -> Account {
+        let state = Mutex::new(State { bytes: 0, rank: Rank::Stranger, is_closed: false, active: clock::now() });
+        let shared =
+            Arc::new(Shared { number: self.opened.fetch_add(1, Relaxed), state, connection: AtomicWaker::new() });
+        lock(&self.open).insert(shared.number, shared.clone());
+        Account(Some((self, shared)))
+    }
+
+    /// The sum of all charges.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
+    /// How many connections were closed to free memory.
+    pub fn evicted(&self) -> u64 {
+        self.evicted.load(Relaxed)
+    }
+
+    /// Closes connections if more than `max` are open, and returns their number.
+    pub fn limit_connections(&self, max: usize) -> u64 {
+        let mut open = lock(&self.open);
+        if open.len() <= max { 0 } else { self.evict(&mut open, max, |_| 1) }
+    }
+
+    fn limit_bytes(&self) {
+        if self.bytes() > self.bytes_max {
+            let evicted = self.evict(&mut lock(&self.open), self.bytes_max, State::counted_bytes);
+            self.evicted.fetch_add(evicted, Relaxed);
+        }
+    }
+
+    /// Closes connections until their costs are a little below `max`, so that the next search is not due at once. The
+    /// most costly ones go first. A connection that has been inactive for 2 s counts twenty times.
+    fn evict(&self, open: &mut BTreeMap<u64, Arc<Shared>>, max: usize, cost: fn(&State) -> usize) -> u64 {
+        let now = clock::now();
+        let mut all: Vec<(u64, State)> = open.iter().map(|(number, shared)| (*number, *lock(&shared.state))).collect();
+        all.sort_by_cached_key(|(_, state)| {
+            let inactive_ms = (now - state.active.min(now)).as_millis().clamp(100, 2_000);
+            (Reverse(cost(state) as u128 * inactive_ms), state.active)
+        });
+        let of = |rank| all.iter().filter(move |(_, state)| state.rank == rank);
+        let (mut strangers, mut clients) = (of(Rank::Stranger), of(Rank::Client));
+        let mut total: usize = all.iter().map(|(_, state)| cost(state)).sum();
+        let mut of_strangers: usize = strangers.clone().map(|(_, state)| cost(state)).sum();
+        let mut evicted = 0;
+        while total > max - max / 32 {
+            let client = if of_strangers > max / STRANGERS_PARTS { None } else { clients.next() };
+            let Some((number, state)) = client.or_else(|| strangers.next()) else { break };
+            total -= cost(state);
+            of_strangers -= if client.is_none() { cost(state) } else { 0 };
+            evicted += u64::from(self.close(open, *number));
+        }
+        evicted
+    }
+
+    /// Returns whether the account was open.
+    fn close(&self, open: &mut BTreeMap<u64, Arc<Shared>>, number: u64) -> bool {
+        let Some(shared) = open.remove(&number) else { return false };
+        self.change(&shared, |state| state.is_closed = true);
+        shared.connection.wake();
+        true
+    }
+
+    fn change(&self, shared: &Shared, change: impl FnOnce(&mut State)) {
+        let mut state = lock(&shared.state);
+        let before = state.counted_bytes();
+        change(&mut state);
+        self.bytes.fetch_add(state.counted_bytes().wrapping_sub(before), Relaxed);
+    }
+}
+
+impl Account {
+    /// Counts `bytes` until the result is dropped. This may close connections, also this one.
+    pub fn charge(&self, bytes: usize) -> Charge {
+        let mut charge = Charge { account: self.clone(), bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    /// Raises the rank of the connection to at least `rank`.
+    pub fn promote(&self, rank: Rank) {
+        if let Some((all, shared)) = &self.0 {
+            all.change(shared, |state| state.rank = state.rank.max(rank));
+        }
+    }
+
+    pub fn rank(&self) -> Rank {
+        self.0.as_ref().map_or(Rank::Node, |(_, shared)| lock(&shared.state).rank)
+    }
+
+    /// Tells the connection to close. Its charges no longer count.
+    pub fn close(&self) {
+        if let Some((all, shared)) = &self.0 {
+            all.close(&mut lock(&all.open), shared.number);
+        }
+    }
+
+    /// As [`Account::close`], to free memory.
+    pub(super) fn evict(&self) {
+        if let Some((all, shared)) = &self.0 {
+            all.evicted.fetch_add(all.close(&mut lock(&all.open), shared.number).into(), Relaxed);
+        }
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.0.as_ref().is_some_and(|(_, shared)| lock(&shared.state).is_closed)
+    }
+
+    /// Ready when the connection must close. Only the task of the connection may call this.
+    pub fn poll_closed(&self, context: &Context<'_>) -> Poll<()> {
+        if let Some((_, shared)) = &self.0 {
+            shared.connection.register(context.waker());
+        }
+        if self.is_closed() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// As [`Account::poll_closed`].
+    pub async fn closed(&self) {
+        poll_fn(|context| self.poll_closed(context)).await;
+    }
+}
+
+impl std::fmt::Debug for Account {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.as_ref().map(|(_, shared)| shared).fmt(f)
+    }
+}
+
+/// Bytes that count for an account until this value is dropped.
+#[derive(Debug, Default)]
+pub struct Charge {
+    account: Account,
+    bytes: usize,
+}
+
+impl Charge {
+    pub fn account(&self) -> &Account {
+        &self.account
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Changes the number of bytes. See [`Account::charge`].
+    pub fn set(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        let Some((all, shared)) = self.account.0.as_ref().filter(|_| bytes != before) else { return };
+        all.change(shared, |state| {
+            state.bytes = state.bytes + bytes - before;
+            if bytes < before {
+                state.active = clock::now();
+            }
+        });
+        if bytes > before {
+            all.limit_bytes();
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::Rank::{Client, Node, Stranger};
+    use super::*;
+
+    fn connect(all: &'static Accounts, (rank, bytes): (Rank, usize)) -> Charge {
+        let account = all.open();
+        account.promote(rank);
+        account.charge(bytes)
+    }
+
+    #[test]
+    fn strangers_go_first_but_keep_a_part_and_nodes_always_stay() {
+        let cases = [
+            ([(Client, 500), (Stranger, 400), (Client, 100)], [false, false, false]),
+            ([(Client, 700), (Stranger, 200), (Client, 200)], [false, true, false]),
+            ([(Client, 980), (Client, 20), (Stranger, 100)], [true, false, false]),
+            ([(Client, 10), (Stranger, 10), (Client, 2_000)], [false, false, true]),
+            ([(Node, 5_000), (Client, 900), (Stranger, 100)], [false, false, false]),
+        ];
+        for (connections, closed) in cases {
+            let all = &*Box::leak(Box::new(Accounts::new(1_000)));
+            let charges = connections.map(|connection| connect(all, connection));
+            assert_eq!(charges.each_ref().map(|charge| charge.account().is_closed()), closed, "{connections:?}");
+            drop(charges);
+            assert_eq!(all.bytes(), 0);
+        }
+    }
+
+    #[test]
+    fn a_new_connection_replaces_the_oldest_stranger() {
+        let all = &*Box::leak(Box::new(Accounts::new(1_000)));
+        let charges = [Node, Client, Stranger, Stranger].map(|rank| connect(all, (rank, 1)));
+        assert_eq!((all.limit_connections(4), all.limit_connections(3)), (0, 1));
+        assert_eq!(charges.map(|charge| charge.account().is_closed()), [false, false, true, false]);
+    }
+}

@@ -1,0 +1,66 @@
+//! [`Answer`]: the body of an answer. Counts its bytes until the socket has taken them.
+
+use super::Charge;
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+/// What the HTTP/2 library needs for each frame in its queue.
+const FRAME_BYTES: usize = 512;
+
+pub struct Answer<B> {
+    body: B,
+    /// The call, and the largest frame if the body keeps a buffer.
+    call: Charge,
+    /// `None` if the body keeps no buffer.
+    buffer_bytes: Option<usize>,
+}
+
+/// The bytes of a frame, which the connection drops when it has sent them.
+struct Unsent {
+    bytes: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl<B> Answer<B> {
+    /// `call` ends with the answer. tonic keeps a buffer as large as the largest message of a gRPC answer.
+    pub fn new(body: B, call: Charge, is_grpc: bool) -> Answer<B> {
+        Answer { body, call, buffer_bytes: is_grpc.then_some(0) }
+    }
+}
+
+impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let Answer { body, call, buffer_bytes } = self.get_mut();
+        // The connection is about to drop this body, and further frames would not count.
+        if call.account().is_closed() {
+            return Poll::Pending;
+        }
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        let counted = |bytes: Bytes| {
+            if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {
+                call.set(call.bytes() + bytes.len() - std::mem::replace(largest, bytes.len()));
+            }
+            Bytes::from_owner(Unsent { _charge: call.account().charge(FRAME_BYTES + bytes.len()), bytes })
+        };
+        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(counted))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,29 @@
+//! Keeps a node within its memory, whatever its clients do. One number gives the [`Budget`], and two rules apply it:
+//!
+//! - A large request needs a [`Reservation`] before the node reads it. The request waits for one, or is refused.
+//! - All else that a client makes the node hold is a [`Charge`] on the [`Account`] of its connection: the connection
+//!   itself, its calls, and bytes that one side has not read. Beyond the budget, the node closes connections.
+//!
+//! The budget applies to the process, as the memory does. The simulation has no sockets, so it counts nothing.
+
+mod account;
+#[cfg(not(madsim))]
+mod answer;
+mod budget;
+#[cfg(not(madsim))]
+mod request;
+mod reservation;
+#[cfg(not(madsim))]
+mod transport;
+
+pub use account::{Account, Accounts, Charge, Rank, accounts};
+#[cfg(not(madsim))]
+pub use answer::Answer;
+pub use budget::{Budget, available};
+#[cfg(not(madsim))]
+pub(crate) use request::Request;
+pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};
+#[cfg(not(madsim))]
+pub(crate) use transport::Transport;
+#[cfg(not(madsim))]
+pub use transport::call_bytes;

@@ -1,0 +1,125 @@
+//! Reserves the memory of a large request before the node reads it.
+
+use super::{Account, Budget};
+use crate::clock::{self, Instant};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{LazyLock, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// A smaller request needs no reservation, so that it never waits behind large ones.
+pub const RESERVED_FROM_BYTES: usize = 16 << 10;
+/// How long a request waits for its reservation.
+const WAIT_SECONDS: u32 = 5;
+/// While other requests wait, a request must arrive within this time. Otherwise the node closes its connection.
+const ARRIVAL_MAX: Duration = Duration::from_secs(3);
+/// The same for the time after the arrival. It is longer than any write takes.
+const USE_MAX: Duration = Duration::from_secs(25);
+
+/// The node has not read the request, and the client can send it again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("no memory is free for a request of {bytes} bytes: other requests take the limit of {max} bytes")]
+pub struct NoMemory {
+    bytes: usize,
+    max: usize,
+}
+
+/// The reservations of the process.
+pub fn reservations() -> &'static Reservations {
+    static ALL: LazyLock<Reservations> = LazyLock::new(|| Reservations::new(Budget::current()));
+    &ALL
+}
+
+pub struct Reservations {
+    budget: Budget,
+    free: Semaphore,
+    /// Limits the bytes that waiting requests have in the buffers of their connections.
+    queue: Semaphore,
+    granted: AtomicU64,
+    refused: AtomicU64,
+    /// The connection and the deadline of each reservation.
+    holders: Mutex<BTreeMap<u64, (Account, Instant)>>,
+}
+
+/// Frees the memory when it is dropped.
+pub struct Reservation {
+    all: &'static Reservations,
+    number: u64,
+    _bytes: SemaphorePermit<'static>,
+}
+
+impl Reservations {
+    fn new(budget: Budget) -> Reservations {
+        let (free, queue) = (Semaphore::new(budget.reserved_bytes()), Semaphore::new(budget.charged_bytes() / 4));
+        Reservations { budget, free, queue, granted: 0.into(), refused: 0.into(), holders: Mutex::default() }
+    }
+
+    /// The sum of all reservations.
+    pub fn bytes(&self) -> usize {
+        self.budget.reserved_bytes() - self.free.available_permits()
+    }
+
+    /// How many requests got [`NoMemory`].
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Relaxed)
+    }
+
+    /// Reserves the memory for a request of `bytes` bytes, if it is free and no other request waits.
+    pub fn try_reserve(&'static self, account: &Account, bytes: usize) -> Option<Reservation> {
+        Some(self.grant(account, self.free.try_acquire_many(self.cost(bytes)).ok()?))
+    }
+
+    /// Reserves the memory for a request of `bytes` bytes. Requests get it in their order.
+    ///
+    /// # Errors
+    /// After five seconds, or at once if too many requests wait.
+    pub async fn reserve(&'static self, account: Account, bytes: usize) -> Result<Reservation, NoMemory> {
+        if let Ok(_place) = self.queue.try_acquire_many(bytes.min(self.budget.window_bytes()) as u32) {
+            let mut acquired = pin!(self.free.acquire_many(self.cost(bytes)));
+            for _ in 0..WAIT_SECONDS {
+                match clock::timeout(Duration::from_secs(1), &mut acquired).await {
+                    Ok(permit) => return Ok(self.grant(&account, permit.expect("it is never closed"))),
+                    Err(_) => self.evict_late(),
+                }
+            }
+        }
+        self.refused.fetch_add(1, Relaxed);
+        Err(NoMemory { bytes, max: self.budget.reserved_bytes() })
+    }
+
+    /// A request is in memory twice: as it arrived, and as an entry.
+    fn cost(&self, bytes: usize) -> u32 {
+        bytes.saturating_mul(2).min(self.budget.reserved_bytes()) as u32
+    }
+
+    fn grant(&'static self, account: &Account, bytes: SemaphorePermit<'static>) -> Reservation {
+        let number = self.granted.fetch_add(1, Relaxed);
+        self.holders().insert(number, (account.clone(), clock::now() + ARRIVAL_MAX));
+        Reservation { all: self, number, _bytes: bytes }
+    }
+
+    fn evict_late(&self) {
+        let now = clock::now();
+        self.holders().values().filter(|(_, deadline)| *deadline < now).for_each(|(account, _)| account.evict());
+    }
+
+    fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, Instant)>> {
+        self.holders.lock().expect("no holder panics")
+    }
+}
+
+impl Reservation {
+    /// Notes that the whole request has arrived.
+    pub fn arrived(&self) {
+        self.all.holders().entry(self.number).and_modify(|(_, deadline)| *deadline = clock::now() + USE_MAX);
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.all.holders().remove(&self.number);
+    }
+}
