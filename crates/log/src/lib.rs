@@ -23,6 +23,7 @@ mod open;
 mod purge;
 mod reader;
 mod repair;
+mod retention;
 mod segment;
 mod segments;
 mod state;

@@ -143,33 +143,13 @@ impl Reader {
         Ok(self.header(low)?.first_offset.min(end_offset))
     }
 
-    fn header(&self, index: u64) -> Result<FrameHeader, ReadError> {
+    pub(crate) fn header(&self, index: u64) -> Result<FrameHeader, ReadError> {
         let mut found = None;
         self.frames(index, index + 1, 0, |frame| {
             found = Some(frame.header);
             false
         })?;
         found.ok_or(ReadError::Purged { index, first_index: self.first_index() })
-    }
-
-    /// The offset up to which retention allows a trim: `aged_offset`, or more if all stores together exceed `bytes_max`
-    /// (0 means no limit). For the size, only whole segments count, and never the newest one. The stores also contain
-    /// refused batches, which should not count and do.
-    ///
-    /// # Errors
-    /// If the length of a file cannot be read.
-    pub fn retention_point(&self, bytes_max: u64, aged_offset: u64) -> Result<u64, ReadError> {
-        let segments = &self.segments.table().segments;
-        let mut bytes_kept = if bytes_max == 0 { 0 } else { self.bytes()? };
-        let mut point = aged_offset;
-        for pair in segments.windows(2) {
-            if bytes_kept <= bytes_max {
-                break;
-            }
-            bytes_kept = bytes_kept.saturating_sub(pair[0].bytes);
-            point = point.max(pair[1].first_offset);
-        }
-        Ok(point)
     }
 
     /// Size of all stores, including the zeros written ahead.

@@ -24,13 +24,15 @@ pub(crate) struct SegmentInfo {
     pub salt: u64,
     /// Length of the store. Only closed segments have a fixed length.
     pub bytes: u64,
+    /// Length of the entries with records in a closed segment, once the retention has counted them.
+    pub record_bytes: Option<u64>,
     /// Changes when the files of the segment are replaced.
     version: u64,
 }
 
 impl SegmentInfo {
     pub fn new(first_index: u64, first_offset: u64, time_ms: u64, salt: u64, bytes: u64) -> SegmentInfo {
-        SegmentInfo { first_index, first_offset, time_ms, salt, bytes, version: 0 }
+        SegmentInfo { first_index, first_offset, time_ms, salt, bytes, record_bytes: None, version: 0 }
     }
 
     /// The segment that starts after `before`.
@@ -94,6 +96,7 @@ impl Table {
     pub fn renew(&mut self, at: usize) {
         self.versions += 1;
         self.segments[at].version = self.versions;
+        self.segments[at].record_bytes = None;
     }
 }
 
