@@ -17,6 +17,7 @@ use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
+use seedlog_api::raft_v1::NoSpace;
 use seedlog_log::{CheckedBytes, Command, Outcome, RecordBatch};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Call;
@@ -208,6 +209,9 @@ impl Node {
         // A command needs no disk space: the reserve exists so that a trim works on a full disk.
         let disk_space = if command {
             None
+        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.blocked_by_full_disks() {
+            // The records could not be committed, and a trim would wait behind them.
+            return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
         } else {
             let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
             let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| {

@@ -10,6 +10,7 @@ use crate::peer::contact::{FromLeader, Told};
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
+use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -32,6 +33,8 @@ pub enum Unready {
     DiskStalled {
         longest: Duration,
     },
+    /// The follower has no space for the entries of its leader, so it falls behind.
+    DiskFull,
     NoLeader,
     /// The node has not applied all entries that were committed before this term.
     CatchingUp,
@@ -40,7 +43,7 @@ pub enum Unready {
 impl Unready {
     /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
     pub fn is_lasting(&self) -> bool {
-        matches!(self, Unready::Removed { .. } | Unready::NoMajority { .. } | Unready::DiskStalled { .. })
+        !matches!(self, Unready::NoLeader | Unready::CatchingUp)
     }
 }
 
@@ -61,6 +64,7 @@ impl fmt::Display for Unready {
             Unready::DiskStalled { longest } => {
                 write!(f, "the disk has not finished a write for more than {longest:?}")
             }
+            Unready::DiskFull => f.write_str("the disk is full, so this node cannot store the newest records"),
             Unready::NoLeader => f.write_str("no leader"),
             Unready::CatchingUp => f.write_str("this node has not applied all committed entries yet"),
         }
@@ -166,6 +170,9 @@ impl Node {
         if let Err(stalled) = self.disk_works() {
             return Some(stalled);
         }
+        if !leads && self.disk_space().shortage().is_some_and(|(_, refused)| refused) {
+            return Some(Unready::DiskFull);
+        }
         let missing = self.missing(&seen, leader.as_ref());
         if !missing.is_empty() {
             let membership = seen.membership_config.membership();
@@ -239,6 +246,21 @@ impl Node {
         is_majority_without(&seen, &missing)
     }
 
+    /// The disk of a follower, if this node leads and the followers with full disks leave it no majority for records.
+    pub(crate) fn blocked_by_full_disks(&self) -> Option<NoSpace> {
+        let mut full = self.peers().contact().full();
+        if full.is_empty() {
+            return None;
+        }
+        let metrics = self.raft().metrics();
+        let seen = metrics.borrow_watched();
+        let mut missing = self.silent_voters(&seen);
+        full.retain(|node_id, _| self.is_reachable(*node_id));
+        let had_majority = seen.state == ServerState::Leader && is_majority_without(&seen, &missing);
+        missing.extend(full.keys());
+        full.into_values().next().filter(|_| had_majority && !is_majority_without(&seen, &missing))
+    }
+
     /// The other voters that do not answer this node.
     fn silent_voters(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
         let (contact, longest) = (self.peers().contact(), self.config().silence_max());
@@ -284,6 +306,7 @@ async fn look(node: &Node) -> bool {
     if node.is_committed_member() {
         own.was_member.store(true, Ordering::Relaxed);
     }
+    let use_reserve = node.blocked_by_full_disks().is_some();
     let (term, newest) = {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
@@ -292,6 +315,7 @@ async fn look(node: &Node) -> bool {
             true => Told {
                 missing: node.missing_voters(&seen),
                 majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
+                use_reserve,
             },
             false => Told::default(),
         });

@@ -136,6 +136,7 @@ pub fn append(request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
         acknowledged: None,
         missing: Vec::new(),
         clock_ms: 0,
+        use_reserve: false,
     }
 }
 
@@ -157,7 +158,7 @@ pub fn appended(result: &StreamAppendResult<TypeConfig>) -> v1::AppendResponse {
         Err(StreamAppendError::Conflict(at)) => Result::Conflict(log_id(*at)),
         Err(StreamAppendError::HigherVote(vote)) => Result::Higher(ballot(vote)),
     };
-    v1::AppendResponse { result: Some(result), clock_ms: 0 }
+    v1::AppendResponse { result: Some(result), ..v1::AppendResponse::default() }
 }
 
 /// # Errors

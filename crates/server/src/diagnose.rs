@@ -92,6 +92,7 @@ fn unready(why: &Unready) -> Finding {
         Unready::NoMajority { .. } => {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
+        Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the log"),
         Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
         Unready::NoLeader | Unready::CatchingUp => {
             (Certainty::Possible, "an election or a start takes some seconds: look again after a minute")

@@ -43,8 +43,11 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
     let results = results(&node, accepted);
     let answers = results.map(move |result| {
         window.release();
+        let no_space = stopped.disk_space().shortage().map(|(Full { wanted_bytes, free_bytes, reserve_bytes }, _)| {
+            v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes }
+        });
         match result {
-            Ok(result) => Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), ..wire::appended(&result) }),
+            Ok(result) => Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, ..wire::appended(&result) }),
             Err(fatal) => Err(Status::unavailable(stopped.stopped_by(&fatal).to_string())),
         }
     });
@@ -68,7 +71,9 @@ fn accept(
     stream::unfold((node, requests), move |(node, mut requests)| {
         let (window, ended) = (window.clone(), ended.clone());
         async move {
-            let request = match requests.next().await? {
+            let request = requests.next().await?;
+            let use_reserve = request.as_ref().is_ok_and(|request| request.use_reserve);
+            let request = match request {
                 Ok(mut request) => {
                     let missing = std::mem::take(&mut request.missing);
                     let known = Some(request.clock_ms).filter(|clock_ms| *clock_ms > 0);
@@ -103,7 +108,7 @@ fn accept(
             }
             // The log store must never meet a full disk, because a failed write stops the node.
             let bytes = request.entries.iter().map(bytes_of).sum();
-            let reserved = match reserve_space(&node, &request.entries, bytes).await {
+            let reserved = match reserve_space(&node, &request.entries, bytes, use_reserve).await {
                 Ok(reserved) => reserved,
                 Err(full) => {
                     let Full { wanted_bytes, free_bytes, reserve_bytes } = full;
@@ -129,13 +134,18 @@ fn accept(
 }
 
 /// Reserves disk space. A heartbeat needs none. Entries without records may use the reserve.
-async fn reserve_space(node: &Node, entries: &[RaftEntry], bytes: usize) -> Result<Option<Reservation>, Full> {
+async fn reserve_space(
+    node: &Node,
+    entries: &[RaftEntry],
+    bytes: usize,
+    use_reserve: bool,
+) -> Result<Option<Reservation>, Full> {
     if entries.is_empty() {
         return Ok(None);
     }
     let all = (bytes + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
     let reserved = match entries.iter().any(has_records) {
-        true => node.disk_space().reserve(all).await,
+        true => node.disk_space().reserve_replicated(all, use_reserve).await,
         false => node.disk_space().reserve_small(all).await,
     };
     reserved.map(Some)

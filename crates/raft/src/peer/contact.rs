@@ -1,6 +1,7 @@
 //! Remembers when this node last heard from each other node, on its monotonic clock.
 
 use crate::types::Vote;
+use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,6 +19,8 @@ struct Inner {
     answers: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
     leader: Option<FromLeader>,
+    /// The followers whose last answer said that their disk is full.
+    full: BTreeMap<u64, NoSpace>,
     told: Told,
 }
 
@@ -28,6 +31,8 @@ pub struct Told {
     pub missing: Vec<u64>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
     pub majority_ahead_ms: Option<i64>,
+    /// This node refuses records because of the disks of its followers.
+    pub use_reserve: bool,
 }
 
 /// What a leader's last request says.
@@ -44,7 +49,15 @@ pub struct FromLeader {
 impl Contact {
     pub fn new() -> Contact {
         let (answers, told) = (BTreeMap::new(), Told::default());
-        Contact { inner: Arc::new(Mutex::new(Inner { since: clock::now(), answers, leader: None, told })) }
+        Contact {
+            inner: Arc::new(Mutex::new(Inner {
+                since: clock::now(),
+                answers,
+                leader: None,
+                full: BTreeMap::new(),
+                told,
+            })),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -54,6 +67,18 @@ impl Contact {
     /// Notes that the node has answered a call.
     pub fn note_answer(&self, node_id: u64) {
         self.lock().answers.insert(node_id, clock::now());
+    }
+
+    /// Notes what a follower says about its disk.
+    pub fn note_space(&self, node_id: u64, no_space: Option<NoSpace>) {
+        match no_space {
+            Some(no_space) => self.lock().full.insert(node_id, no_space),
+            None => self.lock().full.remove(&node_id),
+        };
+    }
+
+    pub fn full(&self) -> BTreeMap<u64, NoSpace> {
+        self.lock().full.clone()
     }
 
     /// Notes a request of `leader`. A request of an earlier leader counts for nothing.

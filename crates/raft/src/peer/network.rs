@@ -340,9 +340,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
             });
             let (counted, contact) = (in_flight.clone(), self.peers.contact.clone());
             let requests = stream::iter([first]).chain(rest).map(move |request| {
-                let Told { missing, majority_ahead_ms } = contact.told();
+                let Told { missing, majority_ahead_ms, use_reserve } = contact.told();
                 let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
-                let request = v1::AppendRequest { missing, clock_ms, ..request };
+                let request = v1::AppendRequest { missing, clock_ms, use_reserve, ..request };
                 counted.sent(request.encoded_len());
                 request
             });
@@ -365,7 +365,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
                     }
                 };
                 let sent = in_flight.answered();
-                if answer.is_ok() {
+                if let Ok(answer) = &answer {
+                    link.peers.contact.note_space(link.target, answer.no_space);
                     link.peers.contact.note_answer(link.target);
                 }
                 let answer = answer.and_then(as_encoded).map_err(|status| {

@@ -34,6 +34,8 @@ pub struct DiskSpace {
     dir: PathBuf,
     reserve_bytes: u64,
     measured: Mutex<Option<Measurement>>,
+    /// The leader's last records that did not fit beside the reserve: their bytes, and whether this node refused them.
+    excess: Mutex<Option<(u64, bool)>>,
     /// When the running probe began.
     probing: Mutex<Option<Instant>>,
     /// The space that is reserved for entries that may not be written yet.
@@ -73,6 +75,7 @@ impl DiskSpace {
             dir,
             reserve_bytes,
             measured: Mutex::new(None),
+            excess: Mutex::new(None),
             probing: Mutex::new(None),
             reserved_bytes: Arc::default(),
         }
@@ -135,12 +138,37 @@ impl DiskSpace {
         self.reserve_beyond(self.reserve_bytes, bytes).await
     }
 
+    /// Reserves space for a leader's records. With `use_reserve`, they may take three quarters of the reserve.
+    ///
+    /// # Errors
+    /// [`Full`] if the records do not fit.
+    pub async fn reserve_replicated(self: &Arc<DiskSpace>, bytes: u64, use_reserve: bool) -> Result<Reservation, Full> {
+        let mut reserved = self.reserve(bytes).await;
+        let wanted_bytes = reserved.as_ref().err().map(|full| full.wanted_bytes);
+        if reserved.is_err() && use_reserve {
+            reserved = self.reserve_beyond(2 * (self.reserve_bytes / LAST_PART), bytes).await;
+        }
+        *self.excess.lock().expect("no holder panics") = wanted_bytes.map(|bytes| (bytes, reserved.is_err()));
+        reserved
+    }
+
+    /// `Some` while the leader's last records would still not fit, with whether this node has refused them.
+    pub fn shortage(&self) -> Option<(Full, bool)> {
+        let (wanted_bytes, refused) = (*self.excess.lock().expect("no holder panics"))?;
+        let free_bytes = (*self.measured.lock().expect("no holder panics"))?.free_bytes;
+        let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes };
+        (free_bytes <= self.reserve_bytes.saturating_add(wanted_bytes)).then_some((full, refused))
+    }
+
     /// Reserves space for a leader's entries without records. They may use the reserve except its last part.
     ///
     /// # Errors
     /// [`Full`] if only the last part of the reserve is free.
     pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        self.reserve_beyond(self.reserve_bytes / LAST_PART, bytes).await
+        let reserved = self.reserve_beyond(self.reserve_bytes / LAST_PART, bytes).await;
+        // The refused records would have come before these entries, so the leader does not have them any more.
+        self.excess.lock().expect("no holder panics").iter_mut().for_each(|(_, refused)| *refused = reserved.is_err());
+        reserved
     }
 
     /// The space that is reserved for entries that may not be written yet.

@@ -42,6 +42,7 @@ pub fn not_ready(service: &Service) -> Vec<&'static str> {
         Unready::Removed { .. } => "REMOVED",
         Unready::NoMajority { .. } => "NO_MAJORITY",
         Unready::DiskStalled { .. } => "DISK_STALLED",
+        Unready::DiskFull => "DISK_FULL",
         Unready::NoLeader => "NO_LEADER",
         Unready::CatchingUp => "CATCHING_UP",
     });
