@@ -37,6 +37,10 @@ impl Links {
         }
     }
 
+    pub fn are_whole(&self) -> bool {
+        self.cuts.is_empty()
+    }
+
     pub fn is_cut(&self, link: Link) -> bool {
         self.cuts.contains_key(&link)
     }

@@ -224,7 +224,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     }));
 }
 
-fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel, moves: u32) -> seedlog_agent::Config {
+pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel, moves: u32) -> seedlog_agent::Config {
     let site = plan.site;
     let ip = ip(site, number, moves);
     let mut config = seedlog_agent::Config::new("/data".into(), SocketAddr::new(ip, RPC_PORT));
@@ -244,6 +244,7 @@ fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel, mov
     config.scrub_pause = Duration::from_millis(plan.config.scrub_pause_ms);
     config.limits.batch_bytes_max = (64 << 10).min(plan.network.message_bytes_max - MESSAGE_OVERHEAD_BYTES);
     config.limits.record_bytes_max = 16 << 10;
+    config.dead_server_grace = Duration::from_millis(plan.config.dead_server_grace_ms);
     config.level = level;
     // The check `steps` reads the journal, which a node keeps only for traces. Nobody takes the spans.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;

@@ -33,6 +33,8 @@ pub struct Observation {
     pub purged: Option<EntryId>,
     /// The index after the last entry that is certainly on the disk.
     pub durable_end: u64,
+    /// The entry before `durable_end`, if this process has appended it and still has it in memory.
+    pub durable: Option<EntryId>,
     /// The bytes of the records that this node has proposed as the leader of this term, and that are not on its disk
     /// yet.
     pub unsynced_bytes: usize,
@@ -80,6 +82,7 @@ impl Node {
         let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
         let membership = metrics.membership_config.membership();
         let recent = self.log_store().recent();
+        let durable_end = self.log_store().shared().durable_end();
         let running = self.stop_reason().is_none();
         Observation {
             node_id: metrics.id,
@@ -92,7 +95,8 @@ impl Node {
             hands_over: self.handover_term().load(Ordering::Relaxed) == metrics.current_term,
             last: recent.last(),
             purged: recent.purged(),
-            durable_end: recent.durable_end(),
+            durable_end,
+            durable: durable_end.checked_sub(1).and_then(|index| recent.id_at(index)),
             unsynced_bytes: recent.unsynced_bytes(metrics.current_term),
             tail_lost: self.is_tail_lost(),
             cuts: recent.epoch(),

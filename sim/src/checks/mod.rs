@@ -10,6 +10,7 @@ pub mod mirror;
 pub mod one_truth;
 pub mod peace;
 mod prefix;
+pub mod progress;
 pub mod raft;
 pub mod readiness;
 mod recovery;

@@ -154,6 +154,7 @@ mod tests {
             last: None,
             purged: None,
             durable_end: 0,
+            durable: None,
             unsynced_bytes: 0,
             tail_lost: false,
             cuts: 0,

@@ -270,6 +270,7 @@ mod tests {
             last: id(last.0, last.1),
             purged: None,
             durable_end: last.1 + 1,
+            durable: None,
             unsynced_bytes: 0,
             tail_lost: false,
             cuts: 0,

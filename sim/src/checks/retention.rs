@@ -1,7 +1,12 @@
 //! Retention by age trims no record that is younger than four fifths of the age limit, in true simulated time. The
 //! clocks of the nodes may run a quarter too fast, and the wall clocks may be wrong by years.
+//!
+//! Retention by size trims nothing while all accepted records together are within the limit.
 
-use crate::history::{History, Limit, Start, Violation};
+use crate::history::{History, Limit, Outcome, Start, Violation};
+
+/// More than an entry, and each record in it, takes in a segment beside the values.
+const OVERHEAD_BYTES: usize = 256;
 
 pub fn check(history: &History) -> Result<(), Violation> {
     let mut before = 0;
@@ -9,9 +14,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
         // Clients asked for the trims up to `asked`. Retention did the rest.
         let gone = before.max(start.asked)..start.first_offset;
         before = start.first_offset;
+        let bytes = accepted_bytes_max(history, start.at_ns);
         for (acked, produce) in history.acked() {
             let is_gone = (acked..).take(produce.values.len()).any(|offset| gone.contains(&offset));
-            if !is_gone || history.limits.iter().any(|limit| allows(limit, start, produce.called_ns)) {
+            if !is_gone || history.limits.iter().any(|limit| allows(limit, start, produce.called_ns, bytes)) {
                 continue;
             }
             let limits = history.limits.iter().filter(|limit| limit.ended_ns.is_none_or(|at| at > produce.called_ns));
@@ -28,11 +34,18 @@ pub fn check(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
+/// The most bytes that the log can have accepted until `at_ns`.
+fn accepted_bytes_max(history: &History, at_ns: u64) -> u64 {
+    let accepted = history.produces.iter().filter(|call| call.called_ns <= at_ns && call.outcome != Outcome::Refused);
+    let bytes = |values: &[Vec<u8>]| values.iter().map(|value| OVERHEAD_BYTES + value.len()).sum::<usize>();
+    accepted.map(|call| (OVERHEAD_BYTES + bytes(&call.values)) as u64).sum()
+}
+
 /// Whether the record that was produced at `called_ns` may have exceeded the limit while the limit was in force.
-fn allows(limit: &Limit, start: &Start, called_ns: u64) -> bool {
+fn allows(limit: &Limit, start: &Start, called_ns: u64, bytes: u64) -> bool {
     let until_ns = limit.ended_ns.map_or(start.at_ns, |ended_ns| ended_ns.min(start.at_ns));
     let Some(age_ns) = until_ns.checked_sub(called_ns).filter(|_| limit.called_ns <= until_ns) else { return false };
-    limit.bytes_max > 0 || limit.age_ms_max > 0 && age_ns / 4 >= limit.age_ms_max * 1_000_000 / 5
+    (1..bytes).contains(&limit.bytes_max) || limit.age_ms_max > 0 && age_ns / 4 >= limit.age_ms_max * 1_000_000 / 5
 }
 
 #[cfg(test)]
@@ -81,5 +94,10 @@ mod tests {
     fn canary_a_record_that_no_limit_concerns() {
         assert!(!trimmed(&[], 5_000));
         assert!(!trimmed(&[by_age(0, 0, None)], 5_000));
+    }
+
+    #[test]
+    fn canary_a_log_within_its_size_limit() {
+        assert!(!trimmed(&[Limit { bytes_max: 2_000, ..by_age(0, 0, None) }], 5_000));
     }
 }

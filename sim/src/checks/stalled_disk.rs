@@ -88,6 +88,7 @@ mod tests {
             last: Some(EntryId { term: 1, index: 9 }),
             purged: None,
             durable_end: 5,
+            durable: None,
             unsynced_bytes,
             tail_lost: false,
             cuts: 0,

@@ -1,6 +1,8 @@
 //! A leader applies an entry of its term only after it knows that a majority has made the entry durable: by its own
 //! sync, or by the answers of its peers. The leader's journal has these steps in their order, however short the time
 //! between them. The check [`raft`](super::raft) looks at the disks instead, and only now and then.
+//!
+//! Each node takes only entries for durable that it has synced, also after a truncation of its log.
 
 use seedlog_log::EntryId;
 use seedlog_raft::{Action, Observation, Step};
@@ -49,7 +51,7 @@ impl Steps {
                 Action::Apply | Action::Write | Action::Commit => {}
             }
         }
-        Ok(())
+        life.believed(node)
     }
 
     /// The process ended, and its journal with it.
@@ -59,6 +61,18 @@ impl Steps {
 }
 
 impl Life {
+    fn believed(&self, node: &Observation) -> Result<(), String> {
+        let Observation { node_id, durable_end, durable, last, .. } = *node;
+        let synced = self.durable.get(&node_id);
+        let is_synced = |id: EntryId| synced.is_some_and(|synced| synced.index >= id.index && synced.term >= id.term);
+        if durable_end > last.map_or(0, |last| last.index + 1) || !(self.has_gap || durable.is_none_or(is_synced)) {
+            return Err(format!(
+                "node {node_id:x} takes {durable_end} entries for durable; it has {last:?}, and has synced {synced:?}"
+            ));
+        }
+        Ok(())
+    }
+
     fn applied(&self, node: &Observation, last: EntryId) -> Result<(), String> {
         // Only a leader knows what its peers have. An entry from before the newest membership was counted with the
         // voters of an earlier one.
@@ -102,6 +116,7 @@ mod tests {
             last: None,
             purged: None,
             durable_end: 0,
+            durable: None,
             unsynced_bytes: 0,
             tail_lost: false,
             cuts: 0,

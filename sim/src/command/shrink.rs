@@ -177,7 +177,13 @@ fn sizes(plan: &Plan, result: &Result<Report, Broken>) -> Vec<(&'static str, Str
     let Workload { producers, exactly_once, appenders, fencers, askers, consumers, late_tails, .. } = plan.workload;
     let Workload { cluster_producers, callers, resumers, cluster_consumers, .. } = plan.workload;
     let writing = producers + exactly_once + appenders + fencers + cluster_producers + callers + resumers;
-    let clients = writing + askers + consumers + late_tails + cluster_consumers;
+    let clients = writing
+        + askers
+        + consumers
+        + late_tails
+        + cluster_consumers
+        + plan.workload.slow_tails
+        + plan.workload.refused_writers;
     let seconds = |ms: u64| format!("{:.3}", ms as f64 / 1e3);
     let of_the_run = |what: fn(&Report) -> String| result.as_ref().map_or("-".to_owned(), what);
     vec![

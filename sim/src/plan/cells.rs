@@ -10,7 +10,8 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 34] = [
+const RARE: [&str; 35] = [
+    "slow_tail_caught_up",
     "skipped_what_the_log_had",
     "callers_shared_a_stream",
     "backup_interrupted",
@@ -103,7 +104,10 @@ const RARER: [&str; 4] = ["rot_harmless", "small_file_rotten", "whole_window_rep
 const RARER_ALONE: [&str; 1] = ["rot_unread"];
 
 /// Only in clusters of several nodes.
-const RARER_IN_A_CLUSTER: [&str; 12] = [
+const RARER_IN_A_CLUSTER: [&str; 15] = [
+    "mute_gossip",
+    "namesake_refused",
+    "progress_despite_disks",
     "transfer_to_a_dead_node",
     "state_damaged",
     "truncated_over_a_border",

@@ -12,6 +12,7 @@ impl Default for Config {
             prewrite_bytes: 0,
             start_check_bytes_max: 1 << 30,
             heartbeat_ms: 150,
+            dead_server_grace_ms: 86_400_000,
             in_flight_bytes_max: 128 << 10,
             reserve_bytes: 512 << 10,
             producers_max: 1_000,
@@ -49,6 +50,8 @@ impl Default for Workload {
             askers: 0,
             consumers: 1,
             late_tails: 0,
+            slow_tails: 0,
+            refused_writers: 0,
             record_bytes_max: 512,
             batch_records_max: 4,
             burst_calls: 1,
@@ -56,6 +59,7 @@ impl Default for Workload {
             trim_ms_mean: 0,
             retention_ms_mean: 0,
             retention_age_ms: 0,
+            retention_bytes: 0,
             backup_ms_mean: 0,
             cluster_producers: 0,
             callers: 0,
@@ -96,6 +100,7 @@ mod tests {
             prewrite_bytes = 0
             start_check_bytes_max = 1073741824
             heartbeat_ms = 150
+            dead_server_grace_ms = 86400000
             in_flight_bytes_max = 131072
             reserve_bytes = 524288
             producers_max = 1000
@@ -123,6 +128,8 @@ mod tests {
             askers = 0
             consumers = 1
             late_tails = 0
+            slow_tails = 0
+            refused_writers = 0
             record_bytes_max = 512
             batch_records_max = 4
             burst_calls = 1
@@ -130,6 +137,7 @@ mod tests {
             trim_ms_mean = 0
             retention_ms_mean = 0
             retention_age_ms = 0
+            retention_bytes = 0
             backup_ms_mean = 0
             cluster_producers = 0
             callers = 0

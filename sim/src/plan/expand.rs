@@ -34,7 +34,7 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// `nodes` sets the size of the cluster; `None`: the seed decides. With `mirror`, the log is mirrored into a second
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
-    let plan = alone(seed, nodes);
+    let plan = alone(seed, nodes).sometimes_calm();
     if mirror { plan.mirrored() } else { plan }
 }
 
@@ -94,6 +94,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         // A small value leaves old damage for later reads to find.
         start_check_bytes_max: [0, 8 << 10, 1 << 30][rng.random_range(0..3usize)],
         heartbeat_ms: rng.random_range(100..=200),
+        dead_server_grace_ms: Config::default().dead_server_grace_ms,
         in_flight_bytes_max: 128 << 10,
         reserve_bytes: RESERVE_BYTES,
         producers_max,
@@ -124,6 +125,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         producers: rng.random_range(1..=4),
         consumers: rng.random_range(1..=2),
         late_tails: 1,
+        slow_tails: u32::from(keyed(seed, &["plan".into(), "workload".into(), "slow tails".into()]).random_bool(0.15)),
+        refused_writers: 0,
         record_bytes_max: 1 << rng.random_range(5..=12),
         batch_records_max: rng.random_range(1..=8),
         burst_calls: if has_large_batches { 4 } else { 1 },
@@ -136,6 +139,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         askers: rng.random_range(0..=2),
         retention_ms_mean: if rng.random_bool(0.5) { 0 } else { rng.random_range(500..=4_000) },
         retention_age_ms: 0,
+        retention_bytes: 0,
         backup_ms_mean: if backups.random_bool(0.7) { 0 } else { backups.random_range(300..=3_000) },
         cluster_producers,
         resumers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "resumers".into()]).random_bool(0.3)),

@@ -214,6 +214,12 @@ pub enum Fault {
     RotateGossipKey {
         step_ms: u64,
     },
+    /// No gossip of the node arrives, while its calls work. It must stay a member.
+    MuteGossip {
+        for_ms: u64,
+    },
+    /// A new machine starts with the name of the node. It must give up, and never become a member.
+    Namesake,
     /// The process is stopped and continued later (SIGSTOP, SIGCONT). It can notice this only from its clock.
     Pause {
         for_ms: u64,
@@ -541,6 +547,8 @@ impl Fault {
             Fault::FlakyLink { .. } => "flaky_link",
             Fault::NetworkStorm { .. } => "network_storm",
             Fault::RotateGossipKey { .. } => "gossip_key_rotation",
+            Fault::MuteGossip { .. } => "mute_gossip",
+            Fault::Namesake => "namesake",
             Fault::Pause { .. } => "pause",
             Fault::LeaderTransfer { .. } => "leader_transfer",
             Fault::Wipe { .. } => "wipe",

@@ -73,6 +73,7 @@ impl Plan {
             consumers: 1,
             askers: rng.random_range(0..=1),
             appenders: 0,
+            slow_tails: 0,
             fencers: 0,
             trim_ms_mean: 0,
             retention_ms_mean: 0,

@@ -2,6 +2,7 @@
 //! expands a seed into a plan. A plan in a TOML file runs without its seed's draws.
 
 mod buggify;
+mod calm;
 mod cells;
 mod defaults;
 mod draw;
@@ -78,6 +79,8 @@ pub struct Config {
     /// How many bytes of the log a start reads and checks.
     pub start_check_bytes_max: u64,
     pub heartbeat_ms: u64,
+    /// After this time, the cluster removes a dead member.
+    pub dead_server_grace_ms: u64,
     /// The produce calls in flight hold at most this many bytes together.
     pub in_flight_bytes_max: usize,
     /// With less free space than this, the node refuses records.
@@ -132,6 +135,10 @@ pub struct Workload {
     pub consumers: u32,
     /// Clients whose tails begin late, again and again.
     pub late_tails: u32,
+    /// Clients whose tails fall thousands of records behind, and resume at other nodes.
+    pub slow_tails: u32,
+    /// Clients that send large batches whose condition never holds.
+    pub refused_writers: u32,
     pub record_bytes_max: u32,
     pub batch_records_max: u32,
     /// Producers with a stream make this many calls at once.
@@ -146,6 +153,8 @@ pub struct Workload {
     pub backup_ms_mean: u64,
     /// If not 0: each retention has this limit for the age, and no other limit.
     pub retention_age_ms: u64,
+    /// The same for the size.
+    pub retention_bytes: u64,
     /// Clients that find the leader by themselves and produce exactly once.
     pub cluster_producers: u32,
     /// Clients of the cluster with several tasks, each of which waits for its record.

@@ -85,8 +85,9 @@ fn buggified(plan: &Plan) -> Vec<Plan> {
 
 /// Removes kinds of client, or single clients.
 fn clients(plan: &Plan) -> Vec<Plan> {
-    fn counts(workload: &mut Workload) -> [&mut u32; 11] {
-        let Workload { producers, exactly_once, appenders, fencers, askers, .. } = workload;
+    fn counts(workload: &mut Workload) -> [&mut u32; 13] {
+        let Workload { producers, exactly_once, appenders, fencers, askers, slow_tails, refused_writers, .. } =
+            workload;
         let Workload { consumers, late_tails, cluster_producers, callers, resumers, cluster_consumers, .. } = workload;
         [
             producers,
@@ -96,6 +97,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
             askers,
             consumers,
             late_tails,
+            slow_tails,
+            refused_writers,
             cluster_producers,
             callers,
             resumers,
@@ -103,7 +106,7 @@ fn clients(plan: &Plan) -> Vec<Plan> {
         ]
     }
     let now = counts(&mut plan.workload.clone()).map(|count| *count);
-    let with = |wanted: [u32; 11]| {
+    let with = |wanted: [u32; 13]| {
         let mut plan = plan.clone();
         counts(&mut plan.workload).into_iter().zip(wanted).for_each(|(count, wanted)| *count = wanted);
         plan
@@ -115,11 +118,11 @@ fn clients(plan: &Plan) -> Vec<Plan> {
         wanted
     };
     let alone = |kind: &usize| {
-        let mut wanted = [0; 11];
+        let mut wanted = [0; 13];
         wanted[*kind] = now[*kind];
         wanted
     };
-    let none = [0; 11];
+    let none = [0; 13];
     let bold = std::iter::once(none).chain(there.iter().map(alone));
     let without = there.iter().map(|kind| one(*kind, 0));
     let fewer = there.iter().filter(|kind| now[**kind] > 1).map(|kind| one(*kind, now[*kind] - 1));

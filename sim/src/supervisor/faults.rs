@@ -183,6 +183,12 @@ impl Supervisor {
                 self.after_ms(for_ms, Action::EndStorm);
             }
             Fault::RotateGossipKey { step_ms } => self.rotate_gossip_key(step_ms),
+            Fault::MuteGossip { for_ms } => {
+                self.world.fired(kind);
+                sim::set_udp_muted(node.machine.id, true);
+                self.after_ms(for_ms, Action::UnmuteGossip { at });
+            }
+            Fault::Namesake => self.namesake(number as u32),
             Fault::Pause { for_ms } => {
                 if !node.machine.is_up() || node.paused {
                     return;

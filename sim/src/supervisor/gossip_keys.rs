@@ -1,6 +1,7 @@
 //! Rotates the key of gossip as an operator does it: step by step, and in each step one node after the other.
 
 use super::{Action, Supervisor};
+use crate::plan::{Fault, Planned};
 use seedlog_agent::GossipKeys;
 
 /// The keys with these numbers.
@@ -29,6 +30,27 @@ impl Supervisor {
     pub(super) fn end_gossip_key_rotation(&mut self) {
         if self.plan.config.gossip_encrypted {
             self.machines().for_each(|machine| machine.gossip_keys.send(keys(&[self.gossip_key])));
+        }
+    }
+
+    /// If no fault delays a datagram for longer than a step of the rotation takes, each node can decrypt all of them.
+    pub(super) fn see_gossip_keys(&self) {
+        let plan = &self.plan;
+        let is_harmless = |planned: &Planned| match planned.fault {
+            Fault::RotateGossipKey { step_ms } => {
+                let end_ms = planned.at_ms + 3 * u64::from(plan.nodes) * step_ms;
+                step_ms > 2 * plan.network.latency_ms_max && end_ms < plan.trouble_ms
+            }
+            Fault::DiskFull { .. } | Fault::ProcessCrash { .. } => true,
+            _ => false,
+        };
+        if self.gossip_key == 1 || !plan.faults.iter().all(is_harmless) {
+            return;
+        }
+        for (number, agent) in self.world.agents() {
+            if agent.gossip().is_some_and(|gossip| gossip.counters().foreign > 0) {
+                self.world.complain("gossip", format!("node {number} could not decrypt a datagram of another node"));
+            }
         }
     }
 }

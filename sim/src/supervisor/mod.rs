@@ -10,12 +10,15 @@ mod lost_end;
 mod lost_writes;
 mod membership;
 mod misled;
+mod namesake;
 mod operator;
 mod outvoted;
 mod overtaken;
 mod points;
+mod progress;
 mod upgrade;
 
+use crate::checks::progress::Progress;
 use crate::links::{Link, Links, configure};
 use crate::machine::{Machine, Said, Signal};
 use crate::plan::{Fault, Plan, Planned, Target};
@@ -72,6 +75,7 @@ enum Action {
     LoseEnd(Ending),
     LoseWrites(Earlier),
     EndStorm,
+    UnmuteGossip { at: usize },
     SetGossipKeys { at: usize, numbers: Vec<u8> },
     EndDiskErrors { at: usize, what: disk::FaultKind, path: String },
     EndSlowLink(Slow),
@@ -121,6 +125,8 @@ pub struct Supervisor {
     /// The node with the flipped bit. It may refuse to start.
     rotten: Option<usize>,
     refused: bool,
+    progress: Progress,
+    namesakes: Vec<NodeId>,
 }
 
 /// The crash that happens when the armed point is reached.
@@ -239,6 +245,8 @@ impl Supervisor {
             misleading: false,
             rotten: None,
             refused: false,
+            progress: Progress::default(),
+            namesakes: Vec::new(),
         };
         world.lock().in_flight_bytes_max = plan.config.in_flight_bytes_max;
         supervisor.start_as_they_are();
@@ -263,6 +271,7 @@ impl Supervisor {
         self.world.event("heal");
         self.actions.clear();
         self.links.restore_all();
+        self.namesakes.drain(..).for_each(|machine| Handle::current().kill(machine));
         for slow in std::mem::take(&mut self.slow_links) {
             self.end_slow_link(&slow);
         }
@@ -275,6 +284,7 @@ impl Supervisor {
             let node = &mut self.nodes[at];
             node.armed = None;
             node.forget_answer();
+            sim::set_udp_muted(node.machine.id, false);
             (node.full, node.slow, node.failing) = (false, false, 0);
             node.machine.disk.clear_faults();
             node.skew.rate = 1.0;
@@ -399,6 +409,8 @@ impl Supervisor {
     async fn run_until(&mut self, end_ns: u64, until_ready: bool) {
         loop {
             self.tell_health();
+            self.see_progress();
+            self.see_gossip_keys();
             self.see_whole();
             self.see_live_repairs();
             self.see_lost_writes();
@@ -530,6 +542,7 @@ impl Supervisor {
             Action::RestoreLinks(links) => self.links.restore(&links),
             Action::Gather(links) => self.gather(&links),
             Action::Flap(flap) => self.flap(*flap),
+            Action::UnmuteGossip { at } => sim::set_udp_muted(self.nodes[at].machine.id, false),
             Action::EndStorm => {
                 self.storms -= 1;
                 if self.storms == 0 {

@@ -67,6 +67,9 @@ pub async fn retention(plan: Plan, world: World) {
             _ if plan.workload.retention_age_ms > 0 => {
                 Retention { bytes_max: 0, age_ms_max: plan.workload.retention_age_ms }
             }
+            _ if plan.workload.retention_bytes > 0 => {
+                Retention { bytes_max: plan.workload.retention_bytes, age_ms_max: 0 }
+            }
             0 => Retention::default(),
             1 | 2 => Retention { bytes_max: rng.random_range(segment..=20 * segment), age_ms_max: 0 },
             3 | 4 => Retention { bytes_max: 0, age_ms_max: rng.random_range(500..=8_000) },

@@ -41,3 +41,20 @@ pub async fn append(mut maker: Maker) {
         }
     }
 }
+
+/// Sends large records for an offset that the log never reaches.
+pub async fn be_refused(mut maker: Maker) {
+    let mut caller = Caller::new(&maker.plan, maker.client);
+    maker.plan.workload.record_bytes_max = 12 << 10;
+    let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
+    while !maker.world.stopping() {
+        maker.back_off().await;
+        // The outcome is certain without an answer.
+        let (call, records) = maker.call_with(1, Produce { outcome: Outcome::Refused, ..Produce::default() });
+        match caller.client().produce_if(records, &conditions).await {
+            Ok(produced) => maker.world.complain("linearizable", format!("call {call} was accepted: {produced:?}")),
+            Err(Error::Server(ApiError::ExpectedOffset { .. })) => {}
+            Err(_) => caller.failed(),
+        }
+    }
+}

@@ -20,6 +20,7 @@ mod local;
 pub mod mirror;
 mod producer;
 mod reader;
+mod slow_tail;
 mod upgrader;
 #[cfg(madsim)]
 mod window;
@@ -83,6 +84,8 @@ pub struct Clients {
     callers: Vec<NodeHandle>,
     resumers: Vec<NodeHandle>,
     late_tails: Vec<NodeHandle>,
+    slow_tails: Vec<NodeHandle>,
+    refused_writers: Vec<NodeHandle>,
     admin: NodeHandle,
     #[cfg(madsim)]
     backups: Option<BackupMachine>,
@@ -111,8 +114,11 @@ impl Working {
     }
 }
 
-/// Complains if a server said that an offset is out of a range that contains the offset.
+/// Complains if a server said that an offset is out of a range that contains the offset, or sent other records.
 fn sent_away(world: &World, client: u32, error: &Error) {
+    if let Error::BadAnswer { what } = error {
+        world.complain("in order", format!("client {client} got {what}"));
+    }
     if let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error
         && (first..next).contains(&asked)
     {
@@ -133,6 +139,8 @@ const CALLERS: u32 = 550;
 const RESUMERS: u32 = 560;
 const CLUSTER_CONSUMERS: u32 = 600;
 const LATE: u32 = 800;
+const SLOW_TAILS: u32 = 820;
+const REFUSED_WRITERS: u32 = 830;
 pub const MIRROR: u32 = 700;
 const BACKUP: u32 = 850;
 const ADMIN: u32 = 900;
@@ -175,6 +183,8 @@ impl Clients {
             callers: nodes("callers", CALLERS, workload.callers),
             resumers: nodes("resumer", RESUMERS, workload.resumers),
             late_tails: nodes("late-tail", LATE, workload.late_tails),
+            slow_tails: nodes("slow-tail", SLOW_TAILS, workload.slow_tails),
+            refused_writers: nodes("refused-writer", REFUSED_WRITERS, workload.refused_writers),
             admin: node("admin", ADMIN),
             intruders: [INTRUDER, GUEST].map(|client| (client, node("intruder", client))),
             reader: node("reader", READER),
@@ -193,6 +203,8 @@ impl Clients {
             &self.cluster_consumers,
             &self.callers,
             &self.resumers,
+            &self.slow_tails,
+            &self.refused_writers,
         ]);
         let all = all.chain([&self.late_tails]).flatten().chain([&self.admin]).map(NodeHandle::id);
         all.chain(self.backups.iter().map(|machine| machine.id)).collect()
@@ -248,6 +260,12 @@ impl Clients {
         #[cfg(madsim)]
         for (client, node) in self.intruders.iter().filter(|_| !policies.is_empty()) {
             reading.push(node.spawn(intruder::intrude(*client, plan.clone(), world.clone(), policies.clone())));
+        }
+        for (client, node) in (SLOW_TAILS..).zip(&self.slow_tails) {
+            writing.push(node.spawn(slow_tail::fall_behind(maker(client))));
+        }
+        for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
+            writing.push(node.spawn(appender::be_refused(maker(client))));
         }
         for (client, node) in (LATE..).zip(&self.late_tails) {
             reading.push(node.spawn(late::begin(client, plan.clone(), world.clone())));

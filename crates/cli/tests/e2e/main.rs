@@ -40,6 +40,7 @@ mod log_levels;
 mod log_lines;
 mod lost_disk;
 mod majority;
+mod memory;
 mod metrics;
 mod mirror;
 mod node;

@@ -2,7 +2,7 @@
 
 use crate::cluster::within;
 use crate::node::{Node, SOON, must};
-use crate::preloaded::{compile, json_of};
+use crate::preloaded::{Preloaded, compile, json_of};
 use serde_json::{Value, json};
 
 fn start(dir: &tempfile::TempDir, environment: &[(&str, &str)]) -> Node {
@@ -31,6 +31,48 @@ fn refused_batches_leave_the_disk_without_a_further_trim_and_a_read_does_not_pas
     json_of(&node, &["trim", "2", "--yes"]);
     refuse();
     within(SOON, || (json_of(&node, &["describe"])["segments"] == 1).then_some(()));
+}
+
+#[test]
+fn a_size_limit_counts_only_accepted_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(&dir, &[]);
+    (0..30).for_each(|offset| assert_eq!(append_at(&node, offset), 200));
+    (0..30).for_each(|_| assert_eq!(append_at(&node, 99), 409));
+    json_of(&node, &["retention", "--max-bytes", "4MiB", "--yes"]);
+    let first = within(SOON, || json_of(&node, &["describe"])["first_offset"].as_u64().filter(|first| *first > 0));
+    // The limit has space for 20 records, and a segment for 5 or 6.
+    assert!((10..16).contains(&first), "{first}");
+}
+
+/// A chosen node has 60 MiB of free space, which is less than its reserve.
+const NEARLY_FULL: &str = r#"
+#include <string.h>
+#include <sys/statvfs.h>
+
+int statvfs(const char *path, struct statvfs *disk) {
+    memset(disk, 0, sizeof *disk);
+    disk->f_frsize = 1 << 20;
+    disk->f_blocks = 10000;
+    disk->f_bavail = is_chosen() ? 60 : 10000;
+    return 0;
+}
+"#;
+
+#[test]
+fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), NEARLY_FULL, &[]);
+    let [leader, one, other] = &cluster.nodes[..] else { unreachable!() };
+    let mark = |node: &Node| dir.path().join(node.pid().to_string());
+    let append = || leader.curl("POST", "/v1/records", r#"{"record":{"value_text":"a"}}"#).status;
+    std::fs::write(mark(one), "").unwrap();
+    within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").body.contains("DISK_FULL")).then_some(()));
+    std::fs::write(mark(other), "").unwrap();
+    within(SOON, || (append() == 507).then_some(()));
+    assert_eq!(json_of(leader, &["trim", "1", "--yes"])["first_offset"], 1);
+    std::fs::remove_file(mark(one)).unwrap();
+    within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").status == 200).then_some(()));
 }
 
 #[test]

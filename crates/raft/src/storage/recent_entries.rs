@@ -95,6 +95,11 @@ impl RecentEntries {
         self.memory_start() + self.durable as u64
     }
 
+    /// The id of the entry `index`, if it is in memory.
+    pub fn id_at(&self, index: u64) -> Option<EntryId> {
+        Some(self.entries.get(index.checked_sub(self.memory_start())? as usize)?.entry.id)
+    }
+
     /// The bytes of the records of `term` that are not durable.
     pub fn unsynced_bytes(&self, term: u64) -> usize {
         let unsynced = self.entries.range(self.durable..).map(|held| &held.entry);

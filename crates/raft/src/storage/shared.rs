@@ -85,6 +85,11 @@ impl SharedLog {
         self.first_on_disk.send(first_on_disk);
     }
 
+    /// The index up to which readers take the entries to be durable.
+    pub fn durable_end(&self) -> u64 {
+        *self.durable_end.borrow()
+    }
+
     pub fn committed(&self) -> Option<LogId> {
         *self.committed.lock().expect("no holder panics")
     }

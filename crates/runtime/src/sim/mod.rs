@@ -24,7 +24,7 @@ pub use identities::{caller, set_identities};
 pub use madsim::task::NodeId;
 pub use messages::{Message, observe_messages};
 pub use skew::{Skew, set_skew};
-pub use udp::{Datagram, observe_datagrams, set_udp_duplication};
+pub use udp::{Datagram, observe_datagrams, set_udp_duplication, set_udp_muted};
 pub use versions::{Call, Versions, set_versions};
 pub use world::{halt, keyed_rng, rng_here, set_seed, unhalt};
 

@@ -32,8 +32,16 @@ pub fn set_udp_duplication(probability: f64) {
     with(|world| world.udp_duplication = probability);
 }
 
+/// Sets whether all datagrams of a node get lost. Its calls still work.
+pub fn set_udp_muted(node: madsim::task::NodeId, muted: bool) {
+    with_node(node, |state| state.udp_muted = muted);
+}
+
 /// How often to send the next datagram of this node. Draws nothing if the chance is 0.
 pub fn udp_copies_here() -> u32 {
+    if with_node(plugin::node(), |state| state.udp_muted) {
+        return 0;
+    }
     let probability = with(|world| world.udp_duplication);
     if probability == 0.0 {
         return 1;

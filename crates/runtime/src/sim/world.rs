@@ -36,6 +36,7 @@ pub struct Node {
     /// The node has crashed: its blocking work never returns.
     pub halted: bool,
     /// Draws which datagrams arrive twice. Created at the first use.
+    pub udp_muted: bool,
     pub udp_rng: Option<ChaCha12Rng>,
     /// Draws which calls are served late or twice.
     pub calls_rng: Option<ChaCha12Rng>,

@@ -24,6 +24,8 @@ pub struct Sample {
     pub own: f64,
     files: f64,
     resident: f64,
+    /// The highest `resident` since the start.
+    pub peak: f64,
 }
 
 pub fn sample(pid: u32) -> Sample {
@@ -32,7 +34,7 @@ pub fn sample(pid: u32) -> Sample {
         let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.trim().trim_end_matches(" kB").parse::<f64>().unwrap() / 1024.0
     };
-    Sample { own: mib("RssAnon:"), files: mib("RssFile:"), resident: mib("VmRSS:") }
+    Sample { own: mib("RssAnon:"), files: mib("RssFile:"), resident: mib("VmRSS:"), peak: mib("VmHWM:") }
 }
 
 #[test]
@@ -59,7 +61,7 @@ fn a_leaders_memory_stays_flat_while_a_follower_is_cut_off_under_load() {
             let follows = sample(trial.cluster.pid(other)).own;
             let (at, acked) = (cut.elapsed(), trial.load.acked_count());
             let rate = (acked - before) as f64 / SAMPLE_EVERY.as_secs_f64();
-            let Sample { own, files, resident } = leads;
+            let Sample { own, files, resident, .. } = leads;
             let seconds = at.as_secs();
             eprintln!("| {seconds} | {acked} | {rate:.0} | {own:.1} | {files:.1} | {resident:.1} | {follows:.1} |");
             samples.push((at, own));

@@ -5,7 +5,7 @@ mod floods;
 mod intruder;
 mod memory;
 mod noise;
-mod raw;
+pub mod raw;
 mod refusals;
 mod rejected;
 mod requests;

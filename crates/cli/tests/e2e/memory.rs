@@ -1,0 +1,116 @@
+//! A node stays within its memory, and answers its health checks, whatever its clients do.
+
+use crate::cluster::within;
+use crate::faults::memory::sample;
+use crate::metrics::Metrics;
+use crate::node::{Node, SOON, must};
+use crate::preloaded::compile;
+use crate::tls::raw::{PREFACE, frame};
+use seedlog_api::v1::{ProduceRequest, Record, log_client::LogClient};
+use std::io::Write as _;
+use std::net::TcpStream;
+use tokio::task::JoinSet;
+
+const SLOW_SYNCS: &str = "int fdatasync(int fd) { if (is_chosen()) sleep(1); return syscall(SYS_fdatasync, fd); }";
+
+/// A node with the least memory.
+struct Small {
+    node: Node,
+    dir: tempfile::TempDir,
+}
+
+impl Small {
+    fn start() -> Small {
+        let dir = tempfile::tempdir().unwrap();
+        let (library, data) = (compile(dir.path(), SLOW_SYNCS), dir.path().join("data"));
+        let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+        let node = Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--memory=192MiB"], &environment);
+        Small { node, dir }
+    }
+
+    /// Waits until the node has counted `least` of `what`, and checks the node.
+    fn holds_after(&self, least: f64, what: &str) {
+        within(SOON, || Metrics::of(&self.node.http).filter(|metrics| metrics.get(what) >= least));
+        assert_eq!(self.node.curl("GET", "/readyz", "").status, 200);
+        must(&["produce", "--addr", &self.node.rpc], b"a\n");
+        let peak = sample(self.node.pid()).peak;
+        assert!(peak < 192.0, "{peak} MiB");
+    }
+}
+
+/// Opens connections that send `bytes` and read nothing.
+fn hold(addr: &str, count: usize, bytes: &[u8]) -> Vec<TcpStream> {
+    seedlog_runtime::disk::raise_open_files_max().unwrap();
+    let connect = |_| {
+        let mut socket = TcpStream::connect(addr).unwrap();
+        // The node may close the connection at any time.
+        let _ = socket.write_all(bytes);
+        socket
+    };
+    (0..count).map(connect).collect()
+}
+
+/// Makes calls of 1 MB at once on one connection, and returns how many succeeded. The others must be NOT_READY.
+async fn write_at_once(addr: &str, calls: usize) -> u64 {
+    let client = LogClient::new(seedlog_runtime::rpc::channel(addr).unwrap());
+    let record = Record { value: vec![b'x'; 1_000_000].into(), ..Record::default() };
+    let mut all = JoinSet::new();
+    for _ in 0..calls {
+        let (mut client, record) = (client.clone(), Some(record.clone()));
+        all.spawn(async move { client.produce(ProduceRequest { record, ..ProduceRequest::default() }).await });
+    }
+    let refused: Vec<_> = all.join_all().await.into_iter().filter_map(Result::err).collect();
+    for status in &refused {
+        let error = seedlog_api::ApiError::from_status(status);
+        assert!(matches!(error, Some(seedlog_api::ApiError::NotReady { .. })), "{status:?}");
+    }
+    (calls - refused.len()) as u64
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writers_wait_for_a_slow_disk_or_are_refused_and_nothing_of_them_is_written() {
+    let small = Small::start();
+    std::fs::write(small.dir.path().join(small.node.pid().to_string()), "").unwrap();
+    let written = write_at_once(&small.node.rpc, 120).await;
+    assert!(written > 8, "only {written}: those that waited got no memory");
+    assert_eq!(crate::preloaded::json_of(&small.node, &["describe"])["next_offset"], written);
+    small.holds_after(1.0, "memory_refusals_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
+    let small = Small::start();
+    let head = b"POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8000000\r\n\r\n";
+    let _held = hold(&small.node.http, 1, &[&head[..], &[b' '; 20_000]].concat());
+    small.holds_after(16e6, "request_memory_bytes");
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
+    small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn readers_that_do_not_read_are_closed() {
+    let small = Small::start();
+    assert_eq!(write_at_once(&small.node.rpc, 8).await, 8);
+    let _held = hold(&small.node.http, 50, b"GET /v1/tail?offset=0 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    small.holds_after(25.0, "memory_connections_total");
+}
+
+#[test]
+fn idle_strangers_do_not_keep_health_checks_away() {
+    let small = Small::start();
+    let _held = hold(&small.node.http, 900, b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    small.holds_after(200.0, "memory_connections_total");
+}
+
+#[test]
+fn calls_whose_requests_never_arrive_count_for_their_connection() {
+    const HEADERS: u8 = 1;
+    const END_HEADERS: u8 = 4;
+    let small = Small::start();
+    // `:method: POST`, `:scheme: http` and a path, in HPACK.
+    let path = b"/grpc.health.v1.Health/Check";
+    let head = [&[0x83, 0x86, 4, path.len() as u8][..], path].concat();
+    let calls: Vec<u8> = (0..1000).flat_map(|call| frame(HEADERS, END_HEADERS, 2 * call + 1, &head)).collect();
+    let _held = hold(&small.node.rpc, 20, &[PREFACE, &calls].concat());
+    small.holds_after(19.0, "memory_connections_total");
+}

@@ -1,0 +1,48 @@
+//! While stalled or full disks are the only faults, the cluster makes progress within a bound: a majority with sound
+//! disks acknowledges writes, and a leader whose followers are full commits what it has, so that a trim works.
+
+/// A leader needs up to 4 s to notice a stall, and perhaps a second attempt to hand over. Then the clients must give up
+/// their calls to it.
+const PAUSE_MAX_NS: u64 = 15_000_000_000;
+
+#[derive(Debug, Default)]
+pub struct Progress {
+    /// The last position, and since when it has not changed.
+    last: Option<(u64, u64)>,
+}
+
+impl Progress {
+    /// `position` must change again and again while it is `Some`. Returns whether it has changed.
+    ///
+    /// # Errors
+    /// A description of what is wrong.
+    pub fn see(&mut self, now_ns: u64, position: Option<u64>) -> Result<bool, String> {
+        match (self.last, position) {
+            (Some((last, since_ns)), Some(position)) if last == position => match now_ns - since_ns {
+                ..PAUSE_MAX_NS => Ok(false),
+                ns => Err(format!(
+                    "the log has stood at {position} for {} ms, and only disks have faults",
+                    ns / 1_000_000
+                )),
+            },
+            (last, _) => {
+                self.last = position.map(|position| (position, now_ns));
+                Ok(last.is_some() && position.is_some())
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn canary_a_position_that_stands_still_without_another_fault() {
+        for (between, is_ok) in [(Some(1), false), (Some(2), true), (None, true)] {
+            let mut progress = Progress::default();
+            let seen = [(0, Some(1)), (1, between), (PAUSE_MAX_NS, Some(1))].map(|(ns, at)| progress.see(ns, at));
+            assert_eq!(seen[2].is_ok(), is_ok);
+        }
+    }
+}

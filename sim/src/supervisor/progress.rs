@@ -1,0 +1,31 @@
+//! Tells the check [`progress`](crate::checks::progress) what must move.
+
+use super::{Supervisor, Watched};
+use crate::world::now_ns;
+
+impl Supervisor {
+    pub(super) fn see_progress(&mut self) {
+        match self.progress.see(now_ns(), self.position()) {
+            Ok(true) => self.world.fired("progress_despite_disks"),
+            Ok(false) => {}
+            Err(what) => self.world.complain("liveness", what),
+        }
+    }
+
+    /// `None` if nothing must move, or if another fault may be the reason.
+    fn position(&self) -> Option<u64> {
+        let disturbed: Vec<&Watched> = self.nodes.iter().filter(|node| !node.is_well()).collect();
+        let only_disks = disturbed.iter().all(|node| node.machine.is_up() && (node.stalled || node.full));
+        if disturbed.is_empty() || !only_disks || !self.links.are_whole() || self.storms > 0 {
+            return None;
+        }
+        if disturbed.len() * 2 < self.nodes.len() {
+            let writes = self.plan.workload.producers > 0 && self.plan.workload.fencers == 0;
+            self.world.whole_since().filter(|_| writes)?;
+            return Some(self.world.lock().history.acked_next_offset());
+        }
+        let leader = self.world.leader()?.1.node().observe();
+        let must_commit = leader.committed < leader.last && disturbed.iter().all(|node| !node.stalled);
+        leader.committed.filter(|_| must_commit).map(|committed| committed.index)
+    }
+}
