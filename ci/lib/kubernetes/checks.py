@@ -46,7 +46,7 @@ def expect_services(count: int) -> None:
     assert [service["metadata"]["name"] for service in services] == names(count), services
     for pod, service in zip(names(count), services):
         address = get("pod", pod)["status"]["podIP"]
-        until(f"the service {pod} reaches its pod", lambda: all(reaches(service, address) for _ in range(5)))
+        until(f"the service {pod} reaches its pod", lambda: all(reaches(service, address) for _ in range(20)))
         until(f"a client reads at the service {pod}",
               lambda: seedlog("client", "consume", "--addr", f"{pod}.{LB_DOMAIN}:8400").split() == records)
 
