@@ -163,7 +163,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Memory of requests in progress",
             "bytes",
-            "At --in-flight-bytes-max (32 MiB), further requests wait: a disk or the network is too slow.",
+            "At its limit (at most 32 MiB), further requests wait: a disk or the network is too slow.",
             {NODE: "seedlog_in_flight_bytes{NODES}"},
         ),
     ],

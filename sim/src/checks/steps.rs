@@ -167,4 +167,13 @@ mod tests {
         assert_eq!(sees(&later, &steps), Ok(()));
         assert_eq!(Steps::default().see(&leader(), &[], 5), Ok(()));
     }
+
+    #[test]
+    fn canaries_taken_for_durable_without_a_sync() {
+        let id = |term| Some(EntryId { term, index: 7 });
+        let node = |durable_end, term| Observation { durable_end, last: id(term), durable: id(term), ..leader() };
+        assert_eq!(sees(&node(8, 2), &[(SYNC, 7)]), Ok(()));
+        assert!(sees(&node(9, 2), &[(SYNC, 8)]).is_err(), "the log was truncated");
+        assert!(sees(&node(8, 3), &[(SYNC, 8)]).is_err(), "and has a new entry there");
+    }
 }

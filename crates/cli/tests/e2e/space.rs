@@ -45,7 +45,7 @@ fn a_size_limit_counts_only_accepted_records() {
     assert!((10..16).contains(&first), "{first}");
 }
 
-/// A chosen node has 60 MiB of free space, which is less than its reserve.
+/// A chosen node has 12 MiB of free space. With the 48 MiB that it holds, this is less than its reserve.
 const NEARLY_FULL: &str = r#"
 #include <string.h>
 #include <sys/statvfs.h>
@@ -54,7 +54,7 @@ int statvfs(const char *path, struct statvfs *disk) {
     memset(disk, 0, sizeof *disk);
     disk->f_frsize = 1 << 20;
     disk->f_blocks = 10000;
-    disk->f_bavail = is_chosen() ? 60 : 10000;
+    disk->f_bavail = is_chosen() ? 12 : 10000;
     return 0;
 }
 "#;

@@ -10,10 +10,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 /// Strangers are closed first while they have more than one part in so many. They keep this part, because each new
 /// connection and each health check is a stranger.
 const STRANGERS_PARTS: usize = 8;
+/// A closed connection frees its memory within this time.
+const CLOSING_MAX: Duration = Duration::from_millis(500);
 
 /// What the node knows about the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +38,9 @@ pub fn accounts() -> &'static Accounts {
 pub struct Accounts {
     bytes_max: usize,
     bytes: AtomicUsize,
+    /// The charges of closed accounts, whose tasks have not ended yet.
+    closing_bytes: AtomicUsize,
+    last_eviction: Mutex<Option<Instant>>,
     opened: AtomicU64,
     evicted: AtomicU64,
     /// A thread locks this map before it locks an account.
@@ -62,6 +68,10 @@ struct State {
 }
 
 impl State {
+    fn closing_bytes(&self) -> usize {
+        if self.is_closed { self.bytes } else { 0 }
+    }
+
     fn counted_bytes(&self) -> usize {
         if self.is_closed || self.rank == Rank::Node { 0 } else { self.bytes }
     }
@@ -105,6 +115,7 @@ impl Accounts {
         if self.bytes() > self.bytes_max {
             let evicted = self.evict(&mut lock(&self.open), self.bytes_max, State::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);
+            *lock(&self.last_eviction) = Some(clock::now());
         }
     }
 
@@ -142,9 +153,12 @@ impl Accounts {
 
     fn change(&self, shared: &Shared, change: impl FnOnce(&mut State)) {
         let mut state = lock(&shared.state);
-        let before = state.counted_bytes();
+        let before = *state;
         change(&mut state);
-        self.bytes.fetch_add(state.counted_bytes().wrapping_sub(before), Relaxed);
+        self.bytes.fetch_add(state.counted_bytes().wrapping_sub(before.counted_bytes()), Relaxed);
+        if state.is_closed {
+            self.closing_bytes.fetch_add(state.bytes.wrapping_sub(before.closing_bytes()), Relaxed);
+        }
     }
 }
 
@@ -191,6 +205,20 @@ impl Account {
             shared.connection.register(context.waker());
         }
         if self.is_closed() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Lets other tasks run first while closed connections still hold much memory. Otherwise new calls could take
+    /// memory faster than the old ones free it.
+    pub fn poll_turn(&self, context: &Context<'_>) -> Poll<()> {
+        if let Some((all, _)) = &self.0
+            && all.closing_bytes.load(Relaxed) > all.bytes_max / 4
+            && self.rank() != Rank::Node
+            && lock(&all.last_eviction).is_some_and(|last| last.elapsed() < CLOSING_MAX)
+        {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Poll::Ready(())
     }
 
     /// As [`Account::poll_closed`].

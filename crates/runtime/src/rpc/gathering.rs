@@ -70,6 +70,7 @@ impl AsyncRead for Gathering {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let gathering = self.get_mut();
         gathering.check_open(context)?;
+        ready!(gathering.caller.account.poll_turn(context));
         let before = into.filled().len();
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
         if read.is_ready() {

@@ -18,12 +18,13 @@ use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Port, acce
 use seedlog_runtime::memory::{Answer, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::ready;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -103,12 +104,16 @@ async fn serve_connection(
     });
     let builder = builder();
     let mut served = pin!(builder.serve_connection(TokioIo::new(socket), handler));
+    let in_turn = poll_fn(|context| {
+        ready!(connection.account().poll_turn(context));
+        served.as_mut().poll(context)
+    });
     let ended = seedlog_runtime::select! {
-        ended = served.as_mut() => Some(ended),
-        () = stopping.wait() => None,
-        () = requests.are_late() => return connection.was_silent(),
-        () = connection.account().closed() => return,
-    };
+    () = connection.account().closed() => return,
+     ended = in_turn => Some(ended),
+            () = stopping.wait() => None,
+            () = requests.are_late() => return connection.was_silent(),
+        };
     if let Some(ended) = ended {
         if let Err(error) = ended {
             // The code with which HTTP/2 closes the connection of a client that floods it.
