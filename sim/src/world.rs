@@ -240,7 +240,7 @@ impl World {
 
     /// The leader with the newest term, according to the nodes themselves.
     pub fn leader(&self) -> Option<(u32, Arc<Agent>)> {
-        let status = |agent: &Arc<Agent>| agent.node().status();
+        let status = |agent: &Arc<Agent>| agent.node().monitor().status();
         let leading = self.agents().into_iter().filter(|(_, agent)| status(agent).role == Role::Leader);
         leading.max_by_key(|(_, agent)| status(agent).term)
     }
@@ -253,7 +253,7 @@ impl World {
     /// The highest offset that any node has ever applied. No client may have read past it.
     pub fn applied_end(&self) -> u64 {
         let inner = self.lock();
-        let now = inner.agents.values().map(|agent| agent.node().range().1);
+        let now = inner.agents.values().map(|agent| agent.node().partition().range().1);
         now.max().unwrap_or(0).max(inner.applied_before)
     }
 
@@ -282,7 +282,8 @@ impl World {
         let is_whole = |node: &Observation| {
             ids.len() == all && node.voters.len() == 1 && node.voters[0].iter().copied().collect::<BTreeSet<_>>() == ids
         };
-        let newest = self.agents().into_iter().map(|(_, agent)| agent.node().observe().voters_since).max().flatten();
+        let newest =
+            self.agents().into_iter().map(|(_, agent)| agent.node().monitor().observe().voters_since).max().flatten();
         self.settled_members().find(|node| is_whole(node) && node.voters_since >= newest)?.voters_since
     }
 
@@ -295,7 +296,7 @@ impl World {
 
     /// The reports of the nodes whose newest membership is committed.
     fn settled_members(&self) -> impl Iterator<Item = Observation> {
-        let seen = self.agents().into_iter().map(|(_, agent)| agent.node().observe());
+        let seen = self.agents().into_iter().map(|(_, agent)| agent.node().monitor().observe());
         seen.filter(|node| node.voters_since.is_some() && node.voters_since <= node.committed)
     }
 
@@ -310,7 +311,7 @@ impl World {
 
     /// Notes where the log starts now.
     pub fn look_at_the_start(&self) {
-        let first = self.agents().iter().map(|(_, agent)| agent.node().range().0).max();
+        let first = self.agents().iter().map(|(_, agent)| agent.node().partition().range().0).max();
         self.lock().history.starts_at(first.unwrap_or(0), now_ns());
     }
 
@@ -383,7 +384,7 @@ impl World {
         let agents = self.agents();
         let mut inner = self.lock();
         agents.iter().filter_map(|(number, agent)| Some((agent, seen.get(number)?))).try_for_each(|(agent, seen)| {
-            let (steps, end) = agent.node().steps_since(inner.steps.next(seen.node_id));
+            let (steps, end) = agent.node().monitor().steps_since(inner.steps.next(seen.node_id));
             inner.steps.see(seen, &steps, end)
         })
     }
@@ -434,7 +435,7 @@ impl World {
 
     /// The node serves again; `range` is what it has at this moment.
     pub fn restarted(&self, number: u32, (first_offset, next_offset): (u64, u64)) {
-        let term = self.agent(number).map_or(0, |agent| agent.node().status().term);
+        let term = self.agent(number).map_or(0, |agent| agent.node().monitor().status().term);
         let mut inner = self.lock();
         let floor = if inner.nodes == 1 {
             let History { trims_done, .. } = inner.history;

@@ -42,7 +42,7 @@ struct Serving {
 }
 
 impl Agent {
-    /// Opens the data directory, starts the node and serves. The node may not know a leader yet: see [`Node::ready`].
+    /// Opens the data directory, starts the node and serves. The node may not know a leader yet: see [`Monitor::ready`].
     /// Until the node serves, its ports answer with the reason.
     ///
     /// # Errors
@@ -122,14 +122,14 @@ impl Agent {
 
     /// Removes this node from the membership.
     async fn leave_cluster(&self) -> Result<(), ChangeError> {
-        if self.node.status().role == Role::Leader {
+        if self.node.monitor().status().role == Role::Leader {
             // The leader does not remove itself: another node takes over first.
-            match self.node.transfer_leader(None).await {
+            match self.node.membership().transfer_leader(None).await {
                 Ok(()) | Err(ChangeError::OtherLeads { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        self.node.remove_member(self.identity.node_id).await
+        self.node.membership().remove_member(self.identity.node_id).await
     }
 
     /// Returns when the node has stopped, by itself or by [`Agent::shutdown`].
@@ -165,10 +165,10 @@ impl Agent {
     async fn stop(&self, leaves: bool) {
         self.stopping.set();
         let Some(serving) = self.serving.lock().expect("no holder panics").take() else { return };
-        let status = self.node.status();
+        let status = self.node.monitor().status();
         let others_vote = status.members.iter().any(|member| member.voter && member.node_id != status.node_id);
         if status.role == Role::Leader && others_vote {
-            match clock::timeout(HANDOVER_MAX, self.node.transfer_leader(None)).await {
+            match clock::timeout(HANDOVER_MAX, self.node.membership().transfer_leader(None)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
                     tracing::info!(%error, "no other node took over the leadership")

@@ -84,18 +84,18 @@ impl fmt::Display for Change {
 /// Runs until the node stops. Decides again when gossip or Raft report a change, when a learner makes progress, and
 /// when a grace period ends.
 pub async fn follow(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Duration) {
-    let mut changes = node.changes();
-    let mut progress = node.changes();
+    let mut changes = node.membership().changes();
+    let mut progress = node.membership().changes();
     let mut reports = Reports::default();
     let mut failure = (String::new(), 0);
     loop {
         let members = seen.borrow_and_update().clone();
-        let (status, now) = (node.status(), clock::now());
+        let (status, now) = (node.monitor().status(), clock::now());
         if let Err(taken) = check_new_name(&status, &members.me.name) {
             return node.fail(taken);
         }
         reports.update(&node, &status, &members, now);
-        let change = decide(&status, &members, &|node_id| node.unreachable_for(node_id), now, grace);
+        let change = decide(&status, &members, &|node_id| node.monitor().unreachable_for(node_id), now, grace);
         let failed = change.is_some();
         if let Some(change) = change
             && !buggify!("autopilot_hesitates")
@@ -156,14 +156,16 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
         Change::AddLearner(member) => {
             let (name, rpc_addr) = (member.name.clone(), member.rpc_addr.clone());
             let peer = Peer { name, rpc_addr, level: FeatureLevel(member.level) };
-            node.add_learner(member.node_id, peer).await
+            node.membership().add_learner(member.node_id, peer).await
         }
         Change::Promote { node_id, replaces, .. } => {
-            node.change_voters(BTreeSet::from([*node_id]), replaces.iter().copied().collect()).await
+            node.membership().change_voters(BTreeSet::from([*node_id]), replaces.iter().copied().collect()).await
         }
-        Change::Update { node_id, name, level } => node.update_member(*node_id, name.clone(), *level).await,
-        Change::End { .. } => node.change_voters(BTreeSet::new(), BTreeSet::new()).await,
-        Change::Remove { node_id, .. } => node.remove_at_once(*node_id).await,
+        Change::Update { node_id, name, level } => {
+            node.membership().update_member(*node_id, name.clone(), *level).await
+        }
+        Change::End { .. } => node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await,
+        Change::Remove { node_id, .. } => node.membership().remove_at_once(*node_id).await,
     };
     match done {
         Ok(()) => {

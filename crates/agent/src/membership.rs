@@ -51,7 +51,7 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
     if data_dir.lock().expect("no holder panics").was_member() {
         return;
     }
-    if node.committed_member().await.is_err() {
+    if node.membership().committed_member().await.is_err() {
         return;
     }
     let noted = blocking(move || data_dir.lock().expect("no holder panics").note_member()).await;
@@ -69,7 +69,7 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
 /// Tells the other nodes the cluster's feature level, for those that want to join.
 pub async fn tell_level(node: Node, gossip: Gossip) {
     let mut told = FeatureLevel::FIRST;
-    while let Some(level) = node.level_above(told).await {
+    while let Some(level) = node.membership().level_above(told).await {
         gossip.set_cluster_level(level.0);
         told = level;
     }
@@ -78,13 +78,15 @@ pub async fn tell_level(node: Node, gossip: Gossip) {
 /// Stops a node that wants to join and is too old for the cluster. A member learns this from its leader, and not from
 /// gossip.
 pub async fn follow_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
-    while node.is_pristine() && !node.is_committed_member() {
+    while node.membership().is_pristine() && !node.membership().is_committed_member() {
         let levels = {
             let members = seen.borrow_and_update();
             let ours = members.others.values().filter(|known| known.member.cluster_id == cluster_id);
             ours.map(|known| known.member.cluster_level).max()
         };
-        if node.follows_level(FeatureLevel(levels.unwrap_or_default())).is_err() || seen.changed().await.is_err() {
+        if node.membership().follows_level(FeatureLevel(levels.unwrap_or_default())).is_err()
+            || seen.changed().await.is_err()
+        {
             return;
         }
     }

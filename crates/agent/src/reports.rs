@@ -32,7 +32,7 @@ impl Reports {
             tracing::info!("{who} leads, in term {term}");
         }
         let is_alive = |node_id| seen.get(node_id).is_some_and(|known| known.is_alive());
-        let silent = node.silent_members(SILENT);
+        let silent = node.membership().silent_members(SILENT);
         self.silent.retain(|node_id, (_, logged)| {
             let stays = silent.contains(node_id) && is_alive(*node_id);
             if !stays && *logged && is_alive(*node_id) && status.leader_id == Some(status.node_id) {

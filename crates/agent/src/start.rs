@@ -142,7 +142,7 @@ async fn start_node(
         never = show_repair(&endpoints, repairing) => match never {},
     };
     // The first start was interrupted after it had created the log and before it had begun the cluster.
-    if !begins && node.is_pristine() && gossip.is_none() {
+    if !begins && node.membership().is_pristine() && gossip.is_none() {
         node.shutdown().await;
         return Err(nothing_to_join(config));
     }

@@ -84,14 +84,14 @@ async fn serve(
 ) -> Result<StopReason, Failure> {
     loop {
         let (IfNotReady::FailAfter(after) | IfNotReady::WarnEvery(after)) = if_not_ready;
-        match (clock::timeout(after, agent.node().ready()).await, if_not_ready) {
+        match (clock::timeout(after, agent.node().monitor().ready()).await, if_not_ready) {
             (Ok(Ok(())), _) => break,
             (Ok(Err(_)), _) => return Ok(agent.stopped().await),
             (Err(_), IfNotReady::FailAfter(_)) => {
                 return Err(Failure::new(format!("the node is not ready after {after:?}")));
             }
             (Err(_), IfNotReady::WarnEvery(_)) => {
-                if let Some(why) = agent.node().why_not_ready() {
+                if let Some(why) = agent.node().monitor().why_not_ready() {
                     tracing::warn!("not ready: {why}");
                 }
             }
@@ -107,13 +107,13 @@ async fn serve(
 /// Logs when the node cannot serve for longer than an election takes, and when it can serve again.
 async fn report_readiness(node: &Node) -> Infallible {
     loop {
-        node.unready().await;
-        let was_short = clock::timeout(ELECTION, node.ready()).await;
+        node.monitor().unready().await;
+        let was_short = clock::timeout(ELECTION, node.monitor().ready()).await;
         if was_short.is_err()
-            && let Some(why) = node.why_not_ready()
+            && let Some(why) = node.monitor().why_not_ready()
         {
             tracing::warn!("not ready: {why}");
-            if node.ready().await.is_ok() {
+            if node.monitor().ready().await.is_ok() {
                 tracing::info!("ready again");
             }
         }

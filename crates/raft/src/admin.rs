@@ -1,7 +1,8 @@
 //! Commands and questions of an administrator, except trim (`trim.rs`).
 
 use crate::error::{ProduceError, ReadError};
-use crate::node::Node;
+use crate::monitor::Monitor;
+use crate::partition::Partition;
 use crate::storage::applied::Applied;
 use seedlog_log::{Command, Fence, LastBatch, Outcome, Retention};
 use seedlog_runtime::blocking;
@@ -36,30 +37,33 @@ pub struct DiskUse {
     pub reserve_bytes: u64,
 }
 
-impl Node {
+impl Monitor {
     /// # Errors
     /// If the length of a file cannot be read.
     pub async fn disk_use(&self) -> Result<DiskUse, ReadError> {
-        let (reader, space) = (self.log_store().reader().clone(), self.disk_space().clone());
+        let (reader, space) = (self.node.log_store().reader().clone(), self.node.disk_space().clone());
         let (segments, bytes, free_bytes) =
             blocking(move || (reader.segments(), reader.bytes(), space.measure())).await;
-        let (reserved_bytes, reserve_bytes) = (self.disk_space().reserved_bytes(), self.config().reserve_bytes);
+        let (reserved_bytes, reserve_bytes) =
+            (self.node.disk_space().reserved_bytes(), self.node.config().reserve_bytes);
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
     }
 
     /// The free space of the data directory's file system. `None` if the file system does not report it, or if the disk
     /// is stalled.
     pub fn disk_free_bytes(&self) -> Option<u64> {
-        self.disk_space().recent()
+        self.node.disk_space().recent()
     }
+}
 
+impl Partition {
     /// Sets the fence. The log refuses producers with an older token, and if `fence.required`, producers without a
     /// token.
     ///
     /// # Errors
     /// [`seedlog_log::Refusal::Fenced`] if the log already has a newer token.
     pub async fn fence(&self, fence: Fence) -> Result<Fence, ProduceError> {
-        match self.submit_command(Command::Fence(fence)).await? {
+        match self.node.submit_command(Command::Fence(fence)).await? {
             Outcome::Fenced(fence) => Ok(fence),
             other => unreachable!("a fence was proposed, and its entry was applied as {other:?}"),
         }
@@ -70,7 +74,7 @@ impl Node {
     /// # Errors
     /// If the command was not committed.
     pub async fn set_retention(&self, retention: Retention) -> Result<Retention, ProduceError> {
-        match self.submit_command(Command::SetRetention(retention)).await? {
+        match self.node.submit_command(Command::SetRetention(retention)).await? {
             Outcome::RetentionSet(retention) => Ok(retention),
             other => unreachable!("a retention was proposed, and its entry was applied as {other:?}"),
         }
@@ -78,24 +82,25 @@ impl Node {
 
     /// For how many milliseconds the leaders have counted the age of records, as far as this node has applied the log.
     pub fn counted_ms(&self) -> u64 {
-        self.shared_state().lock().expect("no holder panics").state.ages.counted_ms()
+        self.node.shared_state().lock().expect("no holder panics").state.ages.counted_ms()
     }
 
     /// The last batch of a producer, if the log remembers the producer. Includes all batches that were acknowledged
     /// before this call.
     ///
     /// # Errors
-    /// As [`Node::describe`].
+    /// As [`Partition::describe`].
     pub async fn producer(&self, id: &str) -> Result<Option<LastBatch>, ReadError> {
-        self.linearize().await?;
-        Ok(self.shared_state().lock().expect("no holder panics").state.producers.last(id.as_bytes()))
+        self.node.linearize().await?;
+        Ok(self.node.shared_state().lock().expect("no holder panics").state.producers.last(id.as_bytes()))
     }
 
     /// # Errors
     /// If there is no leader, or no majority answers the leader.
     pub async fn describe(&self) -> Result<Description, ReadError> {
-        let Applied { first_offset, next_offset, time_ms, fence, retention, producers, .. } = self.linearize().await?;
-        let DiskUse { segments, bytes, .. } = self.disk_use().await?;
+        let Applied { first_offset, next_offset, time_ms, fence, retention, producers, .. } =
+            self.node.linearize().await?;
+        let DiskUse { segments, bytes, .. } = self.node.monitor().disk_use().await?;
         Ok(Description {
             first_offset,
             next_offset,

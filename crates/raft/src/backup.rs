@@ -25,7 +25,7 @@ impl Node {
         let (applied, is_confirmed) = match self.linearize().await {
             Ok(applied) => (applied, true),
             Err(error @ ReadError::Stopped(_)) => return Err(error),
-            Err(error) if self.is_removed() => return Err(error),
+            Err(error) if self.monitor().is_removed() => return Err(error),
             Err(_) => (self.progress().now(), false),
         };
         Ok((applied.last.map_or(0, |last| last.index + 1), is_confirmed))

@@ -1,6 +1,7 @@
 //! The leader that this node knows of. This is a hint: only the answer of a majority proves who leads.
 
 use crate::error::LeaderHint;
+use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::types::TypeConfig;
 use openraft::ServerState;
@@ -47,14 +48,6 @@ impl Node {
         format!("{} ({node_id:016x})", peer.map_or("", |peer| peer.name.as_str()))
     }
 
-    /// The leader, if it is another node.
-    pub fn leader_elsewhere(&self) -> Option<LeaderHint> {
-        match self.leader_now() {
-            Leading::OtherNode(leader) => Some(leader),
-            Leading::ThisNode | Leading::Unknown => None,
-        }
-    }
-
     /// Waits for a leader until `deadline`.
     pub(crate) async fn leader(&self, deadline: Instant) -> Leading {
         self.next_leader(None, deadline).await
@@ -91,6 +84,16 @@ impl Node {
             now = known => now,
             _ = self.stopped() => Leading::Unknown,
             () = clock::sleep_until(deadline) => Leading::Unknown,
+        }
+    }
+}
+
+impl Monitor {
+    /// The leader, if it is another node.
+    pub fn leader_elsewhere(&self) -> Option<LeaderHint> {
+        match self.node.leader_now() {
+            Leading::OtherNode(leader) => Some(leader),
+            Leading::ThisNode | Leading::Unknown => None,
         }
     }
 }

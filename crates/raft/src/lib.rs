@@ -1,5 +1,5 @@
 //! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries (the
-//! fold). The other crates use [`Node`].
+//! fold). The other crates start a [`Node`] and use its handles: [`Partition`], [`Membership`] and [`Monitor`].
 //!
 //! ```text
 //! produce.rs ─> openraft ─> storage/log_store.rs ─> storage/writer.rs ─> seedlog_log::Writer ─> disk
@@ -8,7 +8,8 @@
 //!                  └──────> storage/state_machine.rs ─> storage/applied.rs ─> wakes the readers in read.rs
 //! ```
 //!
-//! - `start.rs` starts a node, `node.rs` holds its parts, `stop.rs` records why it stopped.
+//! - `start.rs` starts a node, and `stop.rs` records why it stopped.
+//! - `process.rs` holds what exists once in a process, and `node.rs` the parts of the Raft group.
 //! - `found.rs` founds a new cluster on the log of an old one.
 //! - `standing.rs` reads a stopped node's place in its cluster.
 //! - `storage/`: the log as openraft sees it, the writer, the vote, the disk space.
@@ -34,9 +35,12 @@ mod late_clock;
 mod leader;
 mod measures;
 mod membership;
+mod monitor;
 mod node;
 mod observe;
+mod partition;
 mod peer;
+mod process;
 mod produce;
 mod read;
 mod ready;
@@ -59,10 +63,13 @@ pub use error::{ChangeError, LeaderHint, NotReady, ProduceError, ReadError, Star
 pub use found::{FoundError, found_cluster};
 pub use journal::{Action, Step};
 pub use measures::Measures;
+pub use membership::Membership;
 pub use membership::changes::Changes;
 pub use membership::replace::LAG_MAX;
+pub use monitor::Monitor;
 pub use node::Node;
 pub use observe::{Observation, ObservedVote};
+pub use partition::Partition;
 pub use peer::addresses::Addresses;
 pub use peer::{PEER_SERVICE, add_entries_service, add_peer_service};
 pub use produce::{Pending, Produced};

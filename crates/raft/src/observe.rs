@@ -1,7 +1,7 @@
 //! The internal state of a node, for the simulation's checks of Raft's guarantees.
 
 use crate::journal::Step;
-use crate::node::Node;
+use crate::monitor::Monitor;
 use crate::storage::state_machine::Raft;
 use crate::types::entry_id;
 use openraft::ServerState;
@@ -58,41 +58,41 @@ pub struct Observation {
     pub matched: BTreeMap<u64, Option<EntryId>>,
 }
 
-impl Node {
+impl Monitor {
     /// The memory that open requests have, and entries that are not on the disk yet. The limit is
     /// [`NodeConfig::in_flight_bytes_max`](crate::NodeConfig).
     pub fn in_flight_bytes(&self) -> usize {
-        self.config().in_flight_bytes_max.saturating_sub(self.in_flight().available_permits())
+        self.node.config().in_flight_bytes_max.saturating_sub(self.node.in_flight().available_permits())
     }
 
     /// The disk space that is reserved for entries that may not be written yet.
     pub fn reserved_bytes(&self) -> u64 {
-        self.disk_space().reserved_bytes()
+        self.node.disk_space().reserved_bytes()
     }
 
     /// The steps of the node from number `from` on, and the number of the next one. There are none if the node does not
     /// trace.
     pub fn steps_since(&self, from: u64) -> (Vec<Step>, u64) {
-        self.journal().since(from)
+        self.node.journal().since(from)
     }
 
     pub fn observe(&self) -> Observation {
-        let raft: &Raft = self.raft();
+        let raft: &Raft = self.node.raft();
         let metrics = raft.metrics();
         let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
         let membership = metrics.membership_config.membership();
-        let recent = self.log_store().recent();
-        let durable_end = self.log_store().shared().durable_end();
-        let running = self.stop_reason().is_none();
+        let recent = self.node.log_store().recent();
+        let durable_end = self.node.log_store().shared().durable_end();
+        let running = self.node.stop_reason().is_none();
         Observation {
             node_id: metrics.id,
-            vote: self.log_store().vote().map(|vote| ObservedVote {
+            vote: self.node.log_store().vote().map(|vote| ObservedVote {
                 term: vote.leader_id.term,
                 granted: vote.committed,
                 node_id: vote.leader_id.voted_for,
             }),
             leads: (running && metrics.state == ServerState::Leader).then_some(metrics.current_term),
-            hands_over: self.handover_term().load(Ordering::Relaxed) == metrics.current_term,
+            hands_over: self.node.handover_term().load(Ordering::Relaxed) == metrics.current_term,
             last: recent.last(),
             purged: recent.purged(),
             durable_end,
@@ -102,8 +102,8 @@ impl Node {
             cuts: recent.epoch(),
             memory_cuts: recent.memory_cuts(),
             // openraft tells the log store before it updates its metrics.
-            committed: metrics.local_committed.max(self.log_store().committed()).as_ref().map(entry_id),
-            applied: self.progress().now().last,
+            committed: metrics.local_committed.max(self.node.log_store().committed()).as_ref().map(entry_id),
+            applied: self.node.progress().now().last,
             voters: membership.get_joint_config().iter().map(|voters| voters.iter().copied().collect()).collect(),
             voters_since: metrics.membership_config.log_id().as_ref().map(entry_id),
             learners: membership.learner_ids().collect(),

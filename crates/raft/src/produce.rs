@@ -7,6 +7,7 @@ use crate::error::ProduceError;
 use crate::journal::{Forward, Traced, to_leader};
 use crate::leader::{self, Leading};
 use crate::node::Node;
+use crate::partition::Partition;
 use crate::peer::Applied;
 use crate::peer::budget::payload_bytes_max;
 use crate::stop::StopReason;
@@ -55,7 +56,7 @@ enum Answer {
     Forwarded(oneshot::Receiver<Applied>),
 }
 
-impl Node {
+impl Partition {
     /// Appends all records of the batch or none, and returns when they are committed and applied. A node that is not
     /// the leader forwards the batch to the leader, and waits for one if none is known.
     ///
@@ -65,47 +66,47 @@ impl Node {
         self.produce_for(None, batch).await
     }
 
-    /// As [`Node::produce`], for a call that may be traced.
+    /// As [`Partition::produce`], for a call that may be traced.
     ///
     /// # Errors
-    /// As [`Node::produce`].
+    /// As [`Partition::produce`].
     pub async fn produce_for(
         &self,
         call: Option<&Arc<Call>>,
         batch: impl Into<RecordBatch>,
     ) -> Result<Produced, ProduceError> {
         let payload = self.encode(batch.into())?;
-        produced(self.persist(call, false, payload).await?)
+        produced(self.node.persist(call, false, payload).await?)
     }
 
     /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
-    /// log has them in this order. Unlike [`Node::produce`], this function does not try again.
+    /// log has them in this order. Unlike [`Partition::produce`], this function does not try again.
     ///
     /// # Errors
-    /// As [`Node::produce`].
+    /// As [`Partition::produce`].
     pub async fn propose(&self, batch: impl Into<RecordBatch>) -> Result<Pending, ProduceError> {
         self.propose_for(None, batch).await
     }
 
-    /// As [`Node::propose`], for a call that may be traced.
+    /// As [`Partition::propose`], for a call that may be traced.
     ///
     /// # Errors
-    /// As [`Node::produce`].
+    /// As [`Partition::produce`].
     pub async fn propose_for(
         &self,
         call: Option<&Arc<Call>>,
         batch: impl Into<RecordBatch>,
     ) -> Result<Pending, ProduceError> {
         let payload = self.encode(batch.into())?;
-        let leading = self.leader(clock::now() + self.config().leader_wait_max).await;
-        self.submit(&leading, call, false, payload).await
+        let leading = self.node.leader(clock::now() + self.node.config().leader_wait_max).await;
+        self.node.submit(&leading, call, false, payload).await
     }
 
     fn encode(&self, batch: RecordBatch) -> Result<CheckedBytes, ProduceError> {
         if batch.records.is_empty() {
             return Err(ProduceError::Empty);
         }
-        let max = self.config().produce_bytes_max;
+        let max = self.node.config().produce_bytes_max;
         // This check comes before the encoding, so that the limit also bounds the memory for the copy.
         let bytes = batch.records.iter().fold(8, |sum: usize, record| sum.saturating_add(4 + record.len()));
         if bytes > max {
@@ -113,11 +114,13 @@ impl Node {
         }
         Ok(batch.encode().into())
     }
+}
 
+impl Node {
     /// Proposes a command of an administrator, and returns what the log did with it.
     ///
     /// # Errors
-    /// As [`Node::produce`].
+    /// As [`Partition::produce`].
     pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
         match self.persist(None, true, command.encode().into()).await?.1 {
             Outcome::Refused(refusal) => Err(refusal.into()),
@@ -136,7 +139,8 @@ impl Node {
                 Err(refused) => Err(refused),
             };
             // With a stalled disk, this node may not learn of its successor for a long time.
-            let is_stuck = (leading == Leading::ThisNode && self.disk_works().is_err()) || self.is_removed();
+            let is_stuck =
+                (leading == Leading::ThisNode && self.monitor().disk_works().is_err()) || self.monitor().is_removed();
             match applied {
                 Err(ProduceError::NotLeader { .. }) if clock::now() < deadline && !is_stuck => tried = Some(leading),
                 applied => return applied,
@@ -154,7 +158,7 @@ impl Node {
         self.check_running()?;
         let leader = match leading {
             Leading::ThisNode => return self.propose_here(call, command, payload).await,
-            Leading::OtherNode(leader) if !self.is_removed() => leader,
+            Leading::OtherNode(leader) if !self.monitor().is_removed() => leader,
             Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
         };
         let reserved = Reserved::new(Some(self.admit(command, &payload).await?), None);
@@ -170,7 +174,7 @@ impl Node {
         command: bool,
         payload: CheckedBytes,
     ) -> Result<Pending, ProduceError> {
-        if self.disk_works().is_err() {
+        if self.monitor().disk_works().is_err() {
             // This node is about to hand over its leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
@@ -209,7 +213,8 @@ impl Node {
         // A command needs no disk space: the reserve exists so that a trim works on a full disk.
         let disk_space = if command {
             None
-        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.blocked_by_full_disks() {
+        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.monitor().blocked_by_full_disks()
+        {
             // The records could not be committed, and a trim would wait behind them.
             return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
         } else {
@@ -262,7 +267,7 @@ impl Pending {
     }
 
     /// # Errors
-    /// As [`Node::produce`].
+    /// As [`Partition::produce`].
     pub async fn outcome(self) -> Result<Produced, ProduceError> {
         produced(self.applied().await?)
     }

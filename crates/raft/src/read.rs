@@ -4,6 +4,7 @@
 use crate::error::ReadError;
 use crate::leader::{Leading, hint};
 use crate::node::Node;
+use crate::partition::Partition;
 use crate::peer::status_reason;
 use crate::stop::StopReason;
 use crate::storage::applied::Applied;
@@ -14,28 +15,28 @@ use seedlog_log::{self as log, EntryId, Reader, Record};
 use seedlog_runtime::{blocking, clock, select};
 use std::ops::Range;
 
-impl Node {
+impl Partition {
     /// Returns the records from `from_offset` on: at least one, at most `records_max`, and about `bytes_max` bytes at
     /// most. The first record is returned even if it is larger.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record.
     pub async fn read(&self, from_offset: u64, records_max: usize, bytes_max: usize) -> Result<Vec<Record>, ReadError> {
-        let mut applied = self.progress().now();
+        let mut applied = self.node.progress().now();
         if from_offset >= applied.next_offset {
-            applied = self.linearize().await?;
+            applied = self.node.linearize().await?;
         }
         let Applied { first_offset, next_offset, .. } = applied;
         if !(first_offset..next_offset).contains(&from_offset) {
             return Err(ReadError::OutOfRange { asked: from_offset, first: first_offset, next: next_offset });
         }
-        self.durable(applied.last).await?;
+        self.node.durable(applied.last).await?;
         let read = move |reader: &Reader| reader.records(from_offset, next_offset, records_max.max(1), bytes_max);
         match self.read_with(read).await {
             // A trim removed the records after the check above.
             Err(ReadError::Log(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => {
-                let Applied { first_offset, next_offset, .. } = self.progress().now();
-                let kept = self.log_store().reader().first_offset_kept();
+                let Applied { first_offset, next_offset, .. } = self.node.progress().now();
+                let kept = self.node.log_store().reader().first_offset_kept();
                 let (first, next) = (first_offset.max(kept), next_offset.max(kept));
                 Err(ReadError::OutOfRange { asked: from_offset, first, next })
             }
@@ -49,11 +50,11 @@ impl Node {
         T: Send + 'static,
         F: Fn(&Reader) -> Result<T, log::ReadError> + Clone + Send + 'static,
     {
-        let deadline = clock::now() + self.config().leader_wait_max;
+        let deadline = clock::now() + self.node.config().leader_wait_max;
         let mut repairs = 0;
         loop {
-            let (reader, read) = (self.log_store().reader().clone(), read.clone());
-            let permit = self.reads().clone().acquire_owned().await.expect("it is never closed");
+            let (reader, read) = (self.node.log_store().reader().clone(), read.clone());
+            let permit = self.node.reads().clone().acquire_owned().await.expect("it is never closed");
             // The read continues if its caller stops waiting, and its result takes memory until the caller has it.
             let read = move || (read(&reader), permit);
             let error = match blocking(read).await.0 {
@@ -64,8 +65,8 @@ impl Node {
                 return Err(error.into());
             }
             select! {
-                reason = self.stopped() => return Err(ReadError::Stopped(reason)),
-                again = self.log_store().wait_for_repair(&error, &mut repairs) => if again.is_err() {
+                reason = self.node.stopped() => return Err(ReadError::Stopped(reason)),
+                again = self.node.log_store().wait_for_repair(&error, &mut repairs) => if again.is_err() {
                     return Err(error.into());
                 },
                 () = clock::sleep_until(deadline) => return Err(ReadError::BeingRepaired(error)),
@@ -76,27 +77,27 @@ impl Node {
     /// Returns when the record at `offset` is applied here, or the node stops.
     pub async fn wait_for(&self, offset: u64) {
         select! {
-            _ = self.progress().wait_for(|applied| applied.next_offset > offset) => {}
-            _ = self.stopped() => {}
+            _ = self.node.progress().wait_for(|applied| applied.next_offset > offset) => {}
+            _ = self.node.stopped() => {}
         }
     }
 
     /// The first offset that this node can read, and the offset after the last one.
     pub fn range(&self) -> (u64, u64) {
-        let applied = self.progress().now();
+        let applied = self.node.progress().now();
         // The state of an installed snapshot is older than the trim that caused the snapshot. So its `first_offset` can
         // lie before the first record on the disk.
-        let kept = self.log_store().reader().first_offset_kept();
+        let kept = self.node.log_store().reader().first_offset_kept();
         (applied.first_offset.max(kept.min(applied.next_offset)), applied.next_offset)
     }
 
-    /// As [`Node::range`], but confirmed by the leader: it includes all records that were acknowledged before this
+    /// As [`Partition::range`], but confirmed by the leader: it includes all records that were acknowledged before this
     /// call.
     ///
     /// # Errors
     /// If there is no leader, or no majority answers the leader.
     pub async fn confirmed_range(&self) -> Result<(u64, u64), ReadError> {
-        let applied = self.linearize().await?;
+        let applied = self.node.linearize().await?;
         Ok((applied.first_offset, applied.next_offset))
     }
 
@@ -105,10 +106,10 @@ impl Node {
     /// call.
     ///
     /// # Errors
-    /// As [`Node::read`].
+    /// As [`Partition::read`].
     pub async fn offsets_since(&self, time_ms: u64) -> Result<Range<u64>, ReadError> {
-        let Applied { last, first_offset, next_offset, .. } = self.linearize().await?;
-        self.durable(last).await?;
+        let Applied { last, first_offset, next_offset, .. } = self.node.linearize().await?;
+        self.node.durable(last).await?;
         let found = self.read_with(move |reader| reader.offset_at(time_ms, next_offset)).await?;
         Ok(found.clamp(first_offset, next_offset)..next_offset)
     }
@@ -117,11 +118,13 @@ impl Node {
     /// stops.
     pub async fn wait_for_time(&self, offset: u64, time_ms: u64) {
         select! {
-            _ = self.progress().wait_for(|applied| applied.next_offset > offset && applied.time_ms >= time_ms) => {}
-            _ = self.stopped() => {}
+            _ = self.node.progress().wait_for(|applied| applied.next_offset > offset && applied.time_ms >= time_ms) => {}
+            _ = self.node.stopped() => {}
         }
     }
+}
 
+impl Node {
     /// Returns when this node's disk has all entries up to `last`. An entry can be committed and applied before that,
     /// if a majority of other nodes has synced it.
     ///

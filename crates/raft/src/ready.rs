@@ -5,6 +5,7 @@
 //! [`NodeConfig::silence_max`](crate::NodeConfig): by this node if it leads, else by its leader, whose requests say so.
 
 use crate::error::NotReady;
+use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, Told};
 use crate::types::{LogId, TypeConfig};
@@ -84,7 +85,7 @@ impl OwnMembership {
     }
 }
 
-impl Node {
+impl Monitor {
     /// Returns when clients can use this node: a majority of the voters is reachable, this node knows the leader, and it
     /// has applied an entry of the current term. Then it has also applied all entries that were committed in earlier
     /// terms.
@@ -92,19 +93,19 @@ impl Node {
     /// # Errors
     /// If the node stops first.
     pub async fn ready(&self) -> Result<(), NotReady> {
-        let mut metrics = self.raft().metrics();
+        let mut metrics = self.node.raft().metrics();
         while !self.is_ready() {
             select! {
-                reason = self.stopped() => return Err(NotReady(reason)),
+                reason = self.node.stopped() => return Err(NotReady(reason)),
                 changed = metrics.changed() => if changed.is_err() {
-                    return Err(NotReady(self.stopped().await));
+                    return Err(NotReady(self.node.stopped().await));
                 },
             }
         }
         Ok(())
     }
 
-    /// Whether [`Node::ready`] would return at once.
+    /// Whether [`Monitor::ready`] would return at once.
     pub fn is_ready(&self) -> bool {
         self.why_not_ready().is_none()
     }
@@ -112,15 +113,15 @@ impl Node {
     /// Returns when the node is not ready, or has stopped.
     pub async fn unready(&self) {
         // The other metrics change with every record.
-        let mut rare = self.raft().server_metrics();
+        let mut rare = self.node.raft().server_metrics();
         while self.is_ready() {
             select! {
-                _ = self.stopped() => return,
+                _ = self.node.stopped() => return,
                 changed = rare.changed() => if changed.is_err() {
                     return;
                 },
                 // A peer may be silent, and openraft does nothing while it waits for a stalled disk.
-                () = clock::sleep(self.config().heartbeat) => {}
+                () = clock::sleep(self.node.config().heartbeat) => {}
             }
         }
     }
@@ -128,39 +129,40 @@ impl Node {
     /// Returns when the node is not ready for a reason that [lasts](Unready::is_lasting). A reader must not wait for
     /// new records here, because the cluster may go on without this node. Never returns on a node that has no peers.
     pub async fn out_of_service(&self) -> Unready {
-        let mut flag = self.inner.is_out_of_service.subscribe();
+        let mut flag = self.node.group.is_out_of_service.subscribe();
         loop {
             // The channel cannot close, because this node has the sender.
             let _ = flag.wait_for(|is_out| *is_out).await;
             match self.why_not_ready().filter(Unready::is_lasting) {
                 Some(why) => return why,
                 // The flag is set once for each heartbeat.
-                None => clock::sleep(self.config().heartbeat).await,
+                None => clock::sleep(self.node.config().heartbeat).await,
             }
         }
     }
 
     /// Whether another node has told this one that the cluster has removed it.
     pub(crate) fn is_removed(&self) -> bool {
-        self.inner.own_membership.is_removed.load(Ordering::Relaxed)
+        self.node.group.own_membership.is_removed.load(Ordering::Relaxed)
     }
 
     /// # Errors
     /// If the node waits for the disk for so long that this node should not lead.
     pub(crate) fn disk_works(&self) -> Result<(), Unready> {
-        let longest = self.config().disk_operation_max();
-        let is_stalled = self.log_store().shared().is_disk_stalled(longest) || self.disk_space().is_stalled(longest);
+        let longest = self.node.config().disk_operation_max();
+        let is_stalled =
+            self.node.log_store().shared().is_disk_stalled(longest) || self.node.disk_space().is_stalled(longest);
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
     }
 
     /// Why clients cannot use this node. `None` if they can.
     pub fn why_not_ready(&self) -> Option<Unready> {
         // After a stop, openraft's metrics keep their last values.
-        if self.stop_reason().is_some() {
+        if self.node.stop_reason().is_some() {
             return Some(Unready::NoLeader);
         }
-        let applied = self.progress().now().last;
-        let metrics = self.raft().metrics();
+        let applied = self.node.progress().now().last;
+        let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leader = self.leader_heard(&seen);
         let leads = seen.state == ServerState::Leader;
@@ -170,7 +172,7 @@ impl Node {
         if let Err(stalled) = self.disk_works() {
             return Some(stalled);
         }
-        if !leads && self.disk_space().shortage().is_some_and(|(_, refused)| refused) {
+        if !leads && self.node.disk_space().shortage().is_some_and(|(_, refused)| refused) {
             return Some(Unready::DiskFull);
         }
         let missing = self.missing(&seen, leader.as_ref());
@@ -192,29 +194,29 @@ impl Node {
 
     /// Whether a majority of the voters answers, as far as this node or its leader knows.
     pub fn reaches_majority(&self) -> bool {
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
-        self.stop_reason().is_none() && self.missing(&seen, self.leader_heard(&seen).as_ref()).is_empty()
+        self.node.stop_reason().is_none() && self.missing(&seen, self.leader_heard(&seen).as_ref()).is_empty()
     }
 
     /// Whether another node has answered lately.
     pub fn is_reachable(&self, node_id: u64) -> bool {
-        !self.peers().contact().is_silent(node_id, self.config().silence_max())
+        !self.node.peers().contact().is_silent(node_id, self.node.config().silence_max())
     }
 
     /// For how long another node has not answered this leader. `None` if it is reachable.
     pub fn unreachable_for(&self, node_id: u64) -> Option<Duration> {
-        (!self.is_reachable(node_id)).then(|| self.peers().contact().silence(node_id))
+        (!self.is_reachable(node_id)).then(|| self.node.peers().contact().silence(node_id))
     }
 
     /// How far this node's clock is ahead of the clocks of a majority of the voters, in milliseconds. `None` if neither
     /// this node nor its leader knows their clocks.
     pub fn clock_offset_ms(&self) -> Option<i64> {
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         match self.leader_heard(&seen) {
             Some(leader) => leader.ahead_ms,
-            None => self.ahead_of_majority_ms(),
+            None => self.node.ahead_of_majority_ms(),
         }
     }
 
@@ -225,7 +227,7 @@ impl Node {
 
     /// The last request of the leader that this node follows, if it is recent.
     fn leader_heard(&self, seen: &RaftMetrics<TypeConfig>) -> Option<FromLeader> {
-        let last = self.peers().contact().leader(self.config().silence_max())?;
+        let last = self.node.peers().contact().leader(self.node.config().silence_max())?;
         let leader = last.leader.leader_id;
         let is_followed = leader.term == seen.current_term && Some(leader.voted_for) == seen.current_leader;
         (is_followed && seen.state != ServerState::Leader).then_some(last)
@@ -239,7 +241,7 @@ impl Node {
 
     /// Whether the other voters that answer this node are a majority without it.
     pub(crate) fn are_others_a_majority(&self) -> bool {
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         let mut missing = self.silent_voters(&seen);
         missing.insert(seen.id);
@@ -248,11 +250,11 @@ impl Node {
 
     /// The disk of a follower, if this node leads and the followers with full disks leave it no majority for records.
     pub(crate) fn blocked_by_full_disks(&self) -> Option<NoSpace> {
-        let mut full = self.peers().contact().full();
+        let mut full = self.node.peers().contact().full();
         if full.is_empty() {
             return None;
         }
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         let mut missing = self.silent_voters(&seen);
         full.retain(|node_id, _| self.is_reachable(*node_id));
@@ -263,14 +265,14 @@ impl Node {
 
     /// The other voters that do not answer this node.
     fn silent_voters(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
-        let (contact, longest) = (self.peers().contact(), self.config().silence_max());
+        let (contact, longest) = (self.node.peers().contact(), self.node.config().silence_max());
         let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
         others.filter(|voter| contact.is_silent(*voter, longest)).collect()
     }
 
     /// The entry with the newest committed membership, if `node_id` does not belong to this membership.
     pub(crate) fn membership_without(&self, node_id: u64) -> Option<LogId> {
-        let seen = self.server_metrics().borrow_watched();
+        let seen = self.node.server_metrics().borrow_watched();
         let membership = &seen.committed_membership_config;
         if membership.membership().get_node(&node_id).is_some() { None } else { *membership.log_id() }
     }
@@ -283,13 +285,14 @@ fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) 
     seen.membership_config.membership().get_joint_config().iter().all(has_majority)
 }
 
-/// Keeps up to date what [`Node::why_not_ready`] needs. Runs until the node stops.
+/// Keeps up to date what [`Monitor::why_not_ready`] needs. Runs until the node stops.
 pub async fn follow(node: Node) {
     let following = async {
         loop {
             let has_asked = look(&node).await;
-            let is_out = node.why_not_ready().is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
-            node.inner.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
+            let is_out = node.monitor().why_not_ready().is_some_and(|why| why.is_lasting())
+                && !node.known_addresses().is_empty();
+            node.group.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
             // With the time that the answers take, this is less than `silence_max`.
             clock::sleep(if has_asked { node.config().patience() / 2 } else { node.config().heartbeat }).await;
         }
@@ -302,18 +305,18 @@ pub async fn follow(node: Node) {
 
 /// Returns whether the node has asked the other nodes, because it hears no leader.
 async fn look(node: &Node) -> bool {
-    let (contact, own) = (node.peers().contact(), &node.inner.own_membership);
-    if node.is_committed_member() {
+    let (contact, own) = (node.peers().contact(), &node.group.own_membership);
+    if node.membership().is_committed_member() {
         own.was_member.store(true, Ordering::Relaxed);
     }
-    let use_reserve = node.blocked_by_full_disks().is_some();
+    let use_reserve = node.monitor().blocked_by_full_disks().is_some();
     let (term, newest) = {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
         contact.tell(match leads {
             true => Told {
-                missing: node.missing_voters(&seen),
+                missing: node.monitor().missing_voters(&seen),
                 majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
                 use_reserve,
             },

@@ -31,7 +31,7 @@ pub async fn follow(node: Node) {
             _ = node.stopped() => return,
             applied = node.progress().wait_for(|applied| !applied.retention.keeps_all()) => applied,
         };
-        let status = node.status();
+        let status = node.monitor().status();
         if status.role == Role::Leader {
             let term = status.term;
             // Another leader may have counted the time before this node's election.
@@ -76,10 +76,10 @@ async fn apply(node: &Node) -> Result<(), TrimError> {
     let reader = node.log_store().reader().clone();
     let Applied { retention, aged_offset, .. } = node.progress().now();
     let point = blocking(move || reader.retention_point(retention.bytes_max, aged_offset)).await?;
-    if point <= node.range().0 {
+    if point <= node.partition().range().0 {
         return Ok(());
     }
-    let first_offset = node.trim(point).await?;
+    let first_offset = node.partition().trim(point).await?;
     tracing::info!(first_offset, "trimmed by retention");
     Ok(())
 }

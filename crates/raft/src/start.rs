@@ -4,9 +4,10 @@ use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
 use crate::membership::handover;
-use crate::node::{Inner, Node, reason_of};
+use crate::node::{Group, Node, reason_of};
 use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
+use crate::process::Process;
 use crate::ready::{self, OwnMembership};
 use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready, StartContext};
@@ -111,39 +112,43 @@ impl Node {
             trim::follow(raft.clone(), storage.log.clone(), snapshot, storage.progress.clone(), freed.clone());
         spawn_until_stopped(&stop, freeing);
         let (ended_calls, calls) = EndedCalls::new(config.tracer.clone());
+        let pristine = past.is_empty() && !config.bootstrap;
+        let process = Process {
+            addresses,
+            disk_space: storage.disk_space,
+            in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
+            reads: Arc::new(Semaphore::new(Budget::current().reads())),
+            peer_streams_end: watch::channel(false).0,
+            stop,
+            sync_latency,
+            counters,
+            ended_calls,
+            config,
+        };
         let node = Node {
-            inner: Arc::new(Inner {
+            group: Arc::new(Group {
+                process,
                 server_metrics: raft.server_metrics(),
                 raft,
                 peers,
                 forwarder,
-                addresses,
                 log_store: storage.log,
                 repairer: storage.repairer,
                 queue: storage.queue,
                 progress: storage.progress,
                 state: storage.state,
-                disk_space: storage.disk_space,
-                in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
-                reads: Arc::new(Semaphore::new(Budget::current().reads())),
                 freed,
                 disk_full_refusals: watch::channel(0).0,
-                peer_streams_end: watch::channel(false).0,
-                stop,
                 late_clock: LateClock::default(),
                 late_majority: LateClock::default(),
                 change_lock: Mutex::new(()),
                 handover_term: AtomicU64::new(0),
                 level_proposed: AtomicU32::new(0),
-                sync_latency,
-                pristine: past.is_empty() && !config.bootstrap,
+                pristine,
                 is_out_of_service: watch::channel(false).0,
                 own_membership,
                 tail_lost: TailLost::new(tail_lost_file, past.is_tail_lost),
                 repaired,
-                counters,
-                ended_calls,
-                config,
             }),
         };
         spawn_tasks(&node);
@@ -162,7 +167,7 @@ fn spawn_tasks(node: &Node) {
     drop(spawn(scrub::follow(node.clone())));
     drop(spawn(tail_recovery::follow(node.clone())));
     drop(spawn(ready::follow(node.clone())));
-    spawn_until_stopped(&node.inner.stop, node.disk_space().clone().probe());
+    spawn_until_stopped(&node.group.process.stop, node.disk_space().clone().probe());
 }
 
 /// What the node's disk says about its past.

@@ -2,7 +2,7 @@
 //! whole segments before the trim point from its own disk.
 
 use crate::error::TrimError;
-use crate::node::Node;
+use crate::partition::Partition;
 use crate::storage::applied::{Applied, Progress};
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{CurrentSnapshot, Raft};
@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use seedlog_log::{Command, EntryId, Outcome};
 use seedlog_runtime::{select, watch};
 
-impl Node {
+impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset of the log. It can be smaller than
     /// `first_offset`, because it never passes the end of the log. When this function returns, this node has freed the
     /// segments that contain only trimmed records.
@@ -19,15 +19,15 @@ impl Node {
     /// # Errors
     /// If the trim was not committed, or the node stopped before it freed the space.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, TrimError> {
-        let outcome = self.submit_command(Command::Trim { first_offset }).await?;
+        let outcome = self.node.submit_command(Command::Trim { first_offset }).await?;
         let Outcome::Trimmed { first_offset } = outcome else {
             unreachable!("a trim was proposed, and its entry was applied as {outcome:?}")
         };
-        let mut freed = self.freed().subscribe();
+        let mut freed = self.node.freed().subscribe();
         select! {
             // The channel closes only when the node stops.
             _ = freed.wait_for(|freed| *freed >= first_offset) => {}
-            reason = self.stopped() => return Err(TrimError::Stopped(reason)),
+            reason = self.node.stopped() => return Err(TrimError::Stopped(reason)),
         }
         Ok(first_offset)
     }

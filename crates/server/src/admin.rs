@@ -17,17 +17,17 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the log may or may not be trimmed.
     pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        self.may(Action::Admin, &request.log)?;
-        let trimmed = self.node().trim(request.first_offset).await;
+        let partition = self.open(Action::Admin, &request.log)?;
+        let trimmed = partition.trim(request.first_offset).await;
         trimmed.map(|first_offset| TrimResponse { first_offset }).map_err(|error| self.trim_error(error))
     }
 
     /// # Errors
     /// As [`Service::trim`].
     pub async fn set_retention(&self, request: SetRetentionRequest) -> Result<SetRetentionResponse, ApiError> {
-        self.may(Action::Admin, &request.log)?;
+        let partition = self.open(Action::Admin, &request.log)?;
         let Retention { bytes_max, age_ms_max } = request.retention.unwrap_or_default();
-        let set = self.node().set_retention(seedlog_log::Retention { bytes_max, age_ms_max }).await;
+        let set = partition.set_retention(seedlog_log::Retention { bytes_max, age_ms_max }).await;
         let set = set.map_err(|error| self.produce_error(error))?;
         Ok(SetRetentionResponse { retention: Some(retention(set)) })
     }
@@ -35,11 +35,11 @@ impl Service {
     /// # Errors
     /// As [`Service::trim`]; [`ApiError::Fenced`] if the log's token is newer already.
     pub async fn fence(&self, request: FenceRequest) -> Result<FenceResponse, ApiError> {
-        self.may(Action::Admin, &request.log)?;
+        let partition = self.open(Action::Admin, &request.log)?;
         let Some(Fencing { token, required }) = request.fencing else {
             return Err(ApiError::Malformed { what: "fencing is missing: set its token".into() });
         };
-        let set = self.node().fence(Fence { token, required }).await;
+        let set = partition.fence(Fence { token, required }).await;
         let set = set.map_err(|error| self.produce_error(error))?;
         Ok(FenceResponse { fencing: Some(fencing(set)) })
     }
@@ -47,21 +47,21 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn describe(&self, request: DescribeRequest) -> Result<DescribeResponse, ApiError> {
-        self.may_see(&request.log)?;
+        let partition = self.open_to_describe(&request.log)?;
         // Asked first, so that `producers` below is at least as new as this answer.
         let producer = match request.producer_id.as_str() {
             "" => None,
-            id => self.node().producer(id).await.map_err(|error| self.read_error(error))?,
+            id => partition.producer(id).await.map_err(|error| self.read_error(error))?,
         };
         let Description { first_offset, next_offset, last_time_ms, fence, retention: kept, producers, segments, bytes } =
-            self.node().describe().await.map_err(|error| self.read_error(error))?;
+            partition.describe().await.map_err(|error| self.read_error(error))?;
         Ok(DescribeResponse {
             first_offset,
             next_offset,
             last_time_ms: i64::try_from(last_time_ms).unwrap_or(i64::MAX),
             fencing: Some(fencing(fence)),
             retention: Some(retention(kept)),
-            counted_ms: self.node().counted_ms(),
+            counted_ms: partition.counted_ms(),
             producers: producers as u32,
             producers_max: producers_max() as u32,
             segments: u32::try_from(segments).unwrap_or(u32::MAX),
@@ -79,9 +79,9 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the server may or may not be removed.
     pub async fn remove_server(&self, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
-        self.may(Action::Admin, "")?;
+        let membership = self.open_cluster()?.membership();
         let node_id = servers::parse_id(&request.id)?;
-        self.node().remove_member(node_id).await.map_err(|error| self.change_error(error, Some(node_id)))?;
+        membership.remove_member(node_id).await.map_err(|error| self.change_error(error, Some(node_id)))?;
         Ok(RemoveServerResponse {})
     }
 
@@ -92,23 +92,23 @@ impl Service {
         &self,
         RaiseFeatureLevelRequest {}: RaiseFeatureLevelRequest,
     ) -> Result<RaiseFeatureLevelResponse, ApiError> {
-        self.may(Action::Admin, "")?;
-        let raised = self.node().raise_level().await.map_err(|error| self.change_error(error, None))?;
+        let membership = self.open_cluster()?.membership();
+        let raised = membership.raise_level().await.map_err(|error| self.change_error(error, None))?;
         Ok(RaiseFeatureLevelResponse { feature_level: raised.0 })
     }
 
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the leadership may or may not have moved.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, ApiError> {
-        self.may(Action::Admin, "")?;
+        let membership = self.open_cluster()?.membership();
         let to = match request.id.as_str() {
             "" => None,
             id => Some(servers::parse_id(id)?),
         };
-        let before = self.node().status().leader_id;
-        self.node().transfer_leader(to).await.map_err(|error| self.change_error(error, to))?;
+        let before = self.monitor().status().leader_id;
+        membership.transfer_leader(to).await.map_err(|error| self.change_error(error, to))?;
         // If the request named no server, this node learns the new leader only when that leader contacts it.
-        let leader = to.or_else(|| self.node().status().leader_id.filter(|now| Some(*now) != before));
+        let leader = to.or_else(|| self.monitor().status().leader_id.filter(|now| Some(*now) != before));
         Ok(TransferLeaderResponse { id: leader.map(servers::shown_id).unwrap_or_default() })
     }
 }
@@ -117,10 +117,10 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the server may or may not be replaced.
     pub async fn replace_server(&self, request: ReplaceServerRequest) -> Result<ReplaceServerResponse, ApiError> {
-        self.may(Action::Admin, "")?;
+        let membership = self.open_cluster()?.membership();
         let (old, new) = (servers::parse_id(&request.old_id)?, servers::parse_id(&request.new_id)?);
         let address = self.address_to_add(new)?;
-        let replaced = self.node().replace_member(old, new, address).await;
+        let replaced = membership.replace_member(old, new, address).await;
         replaced.map_err(|error| self.change_error(error, Some(old)))?;
         Ok(ReplaceServerResponse {})
     }
@@ -129,7 +129,7 @@ impl Service {
     fn address_to_add(&self, node_id: u64) -> Result<Option<Peer>, ApiError> {
         let id = servers::shown_id(node_id);
         let known = self.gossip_servers().into_iter().find(|known| known.id == id);
-        let is_member = self.node().status().members.iter().any(|member| member.node_id == node_id);
+        let is_member = self.monitor().status().members.iter().any(|member| member.node_id == node_id);
         let refused = |what: String| ApiError::ChangeRefused { what: format!("server {id} {what}") };
         let is_alive = |known: &Server| known.gossip.as_ref().is_some_and(|it| it.liveness() == Liveness::Alive);
         match known {

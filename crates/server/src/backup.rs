@@ -8,7 +8,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{BackupRequest, BackupResponse};
 use seedlog_auth::Action;
 use seedlog_log::{CheckedBytes, put_frame};
-use seedlog_raft::BackupPart;
+use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -20,7 +20,8 @@ pub fn backup(
     service: Service,
     request: BackupRequest,
 ) -> Result<impl Stream<Item = Result<BackupResponse, ApiError>>, ApiError> {
-    service.may(Action::Admin, &request.log)?;
+    service.open(Action::Admin, &request.log)?;
+    let node = service.open_cluster()?.clone();
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
         // One answer is in the channel, and the next one waits for it.
@@ -28,7 +29,7 @@ pub fn backup(
         let done = seedlog_runtime::select! {
             () = answers.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
-            sent = send(&service, request.from_index, &answers) => sent,
+            sent = send(&service, &node, request.from_index, &answers) => sent,
         };
         if let Err(error) = done {
             // The client may be gone.
@@ -40,10 +41,10 @@ pub fn backup(
 
 async fn send(
     service: &Service,
+    node: &Node,
     from_index: u64,
     answers: &mpsc::Sender<Result<BackupResponse, ApiError>>,
 ) -> Result<(), ApiError> {
-    let node = service.node();
     let (end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error))?;
     let cluster_id = shown_cluster_id(service.cluster_id());
     let mut answer = BackupResponse { cluster_id, end_index, confirmed, ..BackupResponse::default() };

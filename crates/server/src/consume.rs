@@ -6,6 +6,7 @@ use crate::service::Service;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
 use seedlog_api::{ApiError, with_position};
 use seedlog_auth::Action;
+use seedlog_raft::Partition;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, buggify, clock};
 use std::ops::Range;
@@ -17,15 +18,31 @@ impl Service {
     /// # Errors
     /// [`ApiError::OffsetOutOfRange`] with the valid range if there is still no record.
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        self.may(Action::Consume, &request.log)?;
+        Reader::open(self, &request)?.consume(request).await
+    }
+}
+
+/// Reads one partition for one caller.
+#[derive(Clone)]
+pub(crate) struct Reader {
+    pub service: Service,
+    pub partition: Partition,
+}
+
+impl Reader {
+    pub fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
+        Ok(Reader { partition: service.open(Action::Consume, &request.log)?, service: service.clone() })
+    }
+
+    async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
         let shape = check(&request, READ_BYTES_MAX)?;
         match self.once(&request, shape).await {
             // Waiting helps only past the end: trimmed records do not come back.
             Err(ApiError::OffsetOutOfRange { asked, next, .. }) if asked >= next && request.wait_ms > 0 => {
-                let wait = Duration::from_millis(request.wait_ms.min(self.limits().wait_ms_max).into());
+                let wait = Duration::from_millis(request.wait_ms.min(self.service.limits().wait_ms_max).into());
                 let waited = clock::timeout(wait, async {
                     seedlog_runtime::select! {
-                        () = self.stopping().wait() => Err(ApiError::ShuttingDown),
+                        () = self.service.stopping().wait() => Err(ApiError::ShuttingDown),
                         waited = self.while_in_service(self.wait_for(asked, &request)) => waited,
                     }
                 });
@@ -45,7 +62,7 @@ impl Service {
     pub(crate) async fn while_in_service(&self, appended: impl Future<Output = ()>) -> Result<(), ApiError> {
         seedlog_runtime::select! {
             () = appended => Ok(()),
-            why = self.node().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
+            why = self.service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
         }
     }
 
@@ -64,7 +81,7 @@ impl Service {
             let offsets = self.since(request).await?;
             if offsets.is_empty() {
                 // Do not read at the end: a record appended there since may be older than the requested time.
-                let (first, _) = self.node().range();
+                let (first, _) = self.partition.range();
                 return Err(ApiError::OffsetOutOfRange { asked: offsets.end, first, next: offsets.end });
             }
             return self.read(offsets.start, shape).await;
@@ -76,8 +93,8 @@ impl Service {
     /// later.
     async fn wait_for(&self, offset: u64, request: &ConsumeRequest) {
         match request.start() {
-            Start::Time => self.node().wait_for_time(offset, start_time_ms(request)).await,
-            _ => self.node().wait_for(offset).await,
+            Start::Time => self.partition.wait_for_time(offset, start_time_ms(request)).await,
+            _ => self.partition.wait_for(offset).await,
         }
     }
 
@@ -96,8 +113,8 @@ impl Service {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<Record>, Charge), ApiError> {
-        let service = self.clone();
-        Task::spawn(async move { service.decoded(from, records_max, bytes_max).await }).await
+        let reader = self.clone();
+        Task::spawn(async move { reader.decoded(from, records_max, bytes_max).await }).await
     }
 
     async fn decoded(
@@ -107,7 +124,8 @@ impl Service {
         bytes_max: usize,
     ) -> Result<(Vec<Record>, Charge), ApiError> {
         let records_max = if buggify!("few_records") { 1 } else { records_max };
-        let kept = self.node().read(from, records_max, bytes_max).await.map_err(|error| self.read_error(error))?;
+        let kept =
+            self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.service.read_error(error))?;
         let (mut records, mut bytes, mut elements) = (Vec::with_capacity(kept.len()), 0, 0);
         for kept in kept {
             bytes += kept.bytes.len();
@@ -120,15 +138,15 @@ impl Service {
                 break;
             }
         }
-        self.traffic().consumed.add(records.len() as u64, bytes as u64);
-        Ok((records, self.caller().account.charge(bytes + elements * size_of::<Record>())))
+        self.service.traffic().consumed.add(records.len() as u64, bytes as u64);
+        Ok((records, self.service.caller().account.charge(bytes + elements * size_of::<Record>())))
     }
 
     /// The offset at which the request starts.
     pub(crate) async fn start(&self, request: &ConsumeRequest) -> Result<u64, ApiError> {
         match Start::try_from(request.start) {
             Ok(Start::Offset) => Ok(request.offset),
-            Ok(Start::Earliest) => Ok(self.node().range().0),
+            Ok(Start::Earliest) => Ok(self.partition.range().0),
             Ok(Start::Latest) => self.end().await,
             Ok(Start::Time) => self.since(request).await.map(|offsets| offsets.start),
             Err(_) => Err(ApiError::Malformed { what: format!("{} is not a valid start", request.start) }),
@@ -137,12 +155,12 @@ impl Service {
 
     /// The offsets of all records from the requested time on.
     pub(crate) async fn since(&self, request: &ConsumeRequest) -> Result<Range<u64>, ApiError> {
-        self.node().offsets_since(start_time_ms(request)).await.map_err(|error| self.read_error(error))
+        self.partition.offsets_since(start_time_ms(request)).await.map_err(|error| self.service.read_error(error))
     }
 
     /// The end of the log, confirmed by the leader. This node may not have applied everything yet.
     async fn end(&self) -> Result<u64, ApiError> {
-        self.node().confirmed_range().await.map(|(_, next)| next).map_err(|error| self.read_error(error))
+        self.partition.confirmed_range().await.map(|(_, next)| next).map_err(|error| self.service.read_error(error))
     }
 }
 

@@ -8,7 +8,7 @@
 //! UNAVAILABLE when the node stops or is out of service. An offset past the end is no error: the stream waits until the
 //! log reaches it.
 
-use crate::consume::{Shape, check, is_overtaken, start_time_ms};
+use crate::consume::{Reader, Shape, check, is_overtaken, start_time_ms};
 use crate::service::Service;
 use crate::traffic::OpenTail;
 use futures_util::Stream;
@@ -26,7 +26,7 @@ const AHEAD_BYTES: usize = 64 << 10;
 const AHEAD_RECORDS: usize = 512;
 
 struct Tail {
-    service: Service,
+    reader: Reader,
     request: ConsumeRequest,
     shape: Shape,
     /// The next offset to read. None until the start is found.
@@ -47,12 +47,12 @@ pub(crate) fn consume_stream(
     service: Service,
     request: ConsumeRequest,
 ) -> Result<impl Stream<Item = Result<ConsumeResponse, ApiError>> + Send + 'static, ApiError> {
-    service.may(Action::Consume, &request.log)?;
+    let reader = Reader::open(&service, &request)?;
     let shape = check(&request, AHEAD_BYTES)?;
     let open = service.traffic().begin_tail();
     let (next, ahead) = (None, VecDeque::new());
     let tail =
-        Tail { service, request, shape, next, delivered: false, ahead, charge: Charge::default(), ended: false, open };
+        Tail { reader, request, shape, next, delivered: false, ahead, charge: Charge::default(), ended: false, open };
     Ok(unfold(tail, |mut tail| async move {
         if tail.ended {
             return None;
@@ -86,7 +86,7 @@ impl Tail {
 
     /// Returns at least one record, and waits for it if necessary.
     async fn read(&mut self, records_max: usize, bytes_max: usize) -> Result<Vec<Record>, ApiError> {
-        let stopping = self.service.stopping().clone();
+        let stopping = self.reader.service.stopping().clone();
         seedlog_runtime::select! {
             () = stopping.wait() => Err(ApiError::ShuttingDown),
             records = self.wait_and_read(records_max, bytes_max) => records,
@@ -100,12 +100,12 @@ impl Tail {
         };
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
-            if self.service.node().range().1 <= from && !buggify!("woken_for_nothing") {
-                self.service.while_in_service(self.service.node().wait_for(from)).await?;
+            if self.reader.partition.range().1 <= from && !buggify!("woken_for_nothing") {
+                self.reader.while_in_service(self.reader.partition.wait_for(from)).await?;
             }
             // The access control list may have changed since the stream began.
-            self.service.may(Action::Consume, &self.request.log)?;
-            match self.service.records(from, records_max, bytes_max).await {
+            self.reader.partition = self.reader.service.open(Action::Consume, &self.request.log)?;
+            match self.reader.records(from, records_max, bytes_max).await {
                 Ok((records, charge)) => {
                     self.charge = charge;
                     let last = records.last().map_or(from, |record| record.offset);
@@ -126,15 +126,15 @@ impl Tail {
     /// The offset to start from. Waits if the log has no record of the requested time yet.
     async fn begin(&self) -> Result<u64, ApiError> {
         if self.request.start() != Start::Time {
-            return self.service.start(&self.request).await;
+            return self.reader.start(&self.request).await;
         }
         loop {
-            let offsets = self.service.since(&self.request).await?;
+            let offsets = self.reader.since(&self.request).await?;
             if !offsets.is_empty() {
                 return Ok(offsets.start);
             }
-            let appended = self.service.node().wait_for_time(offsets.end, start_time_ms(&self.request));
-            self.service.while_in_service(appended).await?;
+            let appended = self.reader.partition.wait_for_time(offsets.end, start_time_ms(&self.request));
+            self.reader.while_in_service(appended).await?;
         }
     }
 }

@@ -6,8 +6,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{
     Certainty, DiagnoseRequest, DiagnoseResponse, Finding, SetLogLevelsRequest, SetLogLevelsResponse,
 };
-use seedlog_auth::Action;
-use seedlog_raft::{Node, SyncLatency, Unready};
+use seedlog_raft::{Monitor, SyncLatency, Unready};
 use seedlog_runtime::{blocking, clock};
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ impl Service {
     /// # Errors
     /// [`ApiError::Malformed`] names the wrong level.
     pub fn set_log_levels(&self, request: SetLogLevelsRequest) -> Result<SetLogLevelsResponse, ApiError> {
-        self.may(Action::Admin, "")?;
+        self.open_cluster()?;
         let Some(program) = self.program() else {
             return Err(ApiError::Malformed { what: "this program does not control its log".to_owned() });
         };
@@ -29,8 +28,8 @@ impl Service {
     /// # Errors
     /// If the caller may not administrate the node.
     pub async fn diagnose(&self, request: DiagnoseRequest) -> Result<DiagnoseResponse, ApiError> {
-        self.may(Action::Admin, "")?;
-        let mut answer = DiagnoseResponse { findings: findings(self.node()), ..DiagnoseResponse::default() };
+        self.open_cluster()?;
+        let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         if let Some(program) = self.program() {
             let looking = program.clone();
             let found = clock::timeout(FILES_READ_WITHIN, blocking(move || looking.findings())).await;
@@ -54,7 +53,7 @@ impl Service {
 }
 
 /// What the node itself knows.
-fn findings(node: &Node) -> Vec<Finding> {
+fn findings(node: &Monitor) -> Vec<Finding> {
     let mut found: Vec<Finding> = node.why_not_ready().iter().map(unready).collect();
     let mut add = |holds: bool, reason, certainty, what: String, advice: &str| {
         if holds {

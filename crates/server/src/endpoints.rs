@@ -1,7 +1,7 @@
 //! What the node's ports serve. Before the log is open, the node answers that it is alive and why it does not serve
 //! yet. Then the same ports and connections serve the log.
 
-use crate::access::guard;
+use crate::open::guard;
 use crate::service::Service;
 use crate::stopping::Stopping;
 use seedlog_api::ApiError;
@@ -94,7 +94,7 @@ impl Endpoints {
         let serves = crate::add_log(add(self.guarded()), service.clone());
         let Endpoints { stopping, stage, services, healthy, .. } = self;
         services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
-        crate::follow_health(service.node().clone(), stopping, healthy);
+        crate::follow_health(service.monitor().clone(), stopping, healthy);
         #[cfg(feature = "http")]
         drop(seedlog_runtime::spawn(crate::http::follow_activity(service.clone())));
         stage.send(Stage::Serving(service));

@@ -24,7 +24,7 @@ impl Service {
     /// Says why there is no leader, if this state probably lasts.
     fn explained(&self, error: ApiError) -> ApiError {
         let is_open = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
-        let why = self.node().why_not_ready().filter(|why| is_open && why.is_lasting());
+        let why = self.monitor().why_not_ready().filter(|why| is_open && why.is_lasting());
         why.map_or(error, |why| ApiError::NotReady { what: why.to_string() })
     }
 
@@ -39,7 +39,7 @@ impl Service {
 
     /// `asked` is the server that the request named.
     pub(crate) fn change_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
-        let status = self.node().status();
+        let status = self.monitor().status();
         let is_member = |node_id| status.members.iter().any(|member| member.node_id == node_id);
         self.explained(change(error, asked, is_member))
     }

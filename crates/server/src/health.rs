@@ -9,7 +9,7 @@ use crate::stopping::Stopping;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use seedlog_api::v1::{admin_service_server, log_server};
-use seedlog_raft::Node;
+use seedlog_raft::Monitor;
 use seedlog_runtime::rpc::Services;
 use seedlog_runtime::{select, watch};
 use tonic::{Request, Response, Status};
@@ -23,7 +23,7 @@ pub fn add_health(services: Services, service: Option<&Service>, serving: watch:
 }
 
 /// Reports whether the node is ready, until it stops. The last value is false.
-pub async fn follow(node: Node, stopping: Stopping, serving: watch::Sender<bool>) {
+pub async fn follow(node: Monitor, stopping: Stopping, serving: watch::Sender<bool>) {
     let until_stopped = async {
         while node.ready().await.is_ok() {
             serving.send(true);
@@ -46,7 +46,7 @@ struct Answers {
 
 impl Answers {
     fn serves(&self) -> bool {
-        self.service.as_ref().is_some_and(|service| service.node().is_ready() && !service.stopping().is_set())
+        self.service.as_ref().is_some_and(|service| service.monitor().is_ready() && !service.stopping().is_set())
     }
 }
 

@@ -11,11 +11,11 @@ use tonic::{Response, Status};
 
 /// None if this node leads or does not know the leader.
 fn hint(service: &Service) -> Option<MetadataValue<Ascii>> {
-    let leader = service.node().leader_elsewhere()?;
+    let leader = service.monitor().leader_elsewhere()?;
     let rpc_addr = match service.addrs_outside() {
         None => leader.rpc_addr,
         Some(addrs) => {
-            let members = service.node().status().members;
+            let members = service.monitor().status().members;
             addrs.of(&members.iter().find(|member| member.node_id == leader.node_id)?.name)?
         }
     };

@@ -3,7 +3,6 @@
 //! Both end at the methods of [`Service`], which check a request, ask the node and translate the answer. Handlers keep
 //! no state. "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
-mod access;
 #[cfg(feature = "http")]
 mod activity;
 mod admin;
@@ -22,6 +21,7 @@ mod health;
 pub mod http;
 mod leader_hint;
 mod limits;
+mod open;
 mod produce;
 mod produce_stream;
 mod program;
@@ -42,7 +42,7 @@ pub use servers::{shown_cluster_id, shown_id};
 pub use service::{Gossip, Heard, Service};
 pub use stopping::Stopping;
 
-use seedlog_raft::Node;
+use seedlog_raft::Monitor;
 use seedlog_runtime::rpc::Services;
 use seedlog_runtime::watch;
 
@@ -55,7 +55,7 @@ fn add_standard(services: Services, service: Option<&Service>, healthy: watch::R
 }
 
 /// Reports the node's health to those who watch it, until the node stops.
-fn follow_health(node: Node, stopping: Stopping, healthy: watch::Sender<bool>) {
+fn follow_health(node: Monitor, stopping: Stopping, healthy: watch::Sender<bool>) {
     #[cfg(not(madsim))]
     drop(seedlog_runtime::spawn(health::follow(node, stopping, healthy)));
     #[cfg(madsim)]

@@ -16,13 +16,13 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the records may or may not be in the log.
     pub async fn produce(&self, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
-        self.may(Action::Produce, &request.log)?;
+        let partition = self.open(Action::Produce, &request.log)?;
         if self.stopping().is_set() {
             return Err(ApiError::ShuttingDown);
         }
         let batch = accept(request, self.limits())?;
         let bytes = self.traffic().requested(&batch);
-        let produced = self.node().produce_for(self.trace(), batch).await;
+        let produced = partition.produce_for(self.trace(), batch).await;
         produced.map(|produced| self.appended(produced, bytes)).map_err(|error| self.produce_error(error))
     }
 
@@ -39,7 +39,6 @@ impl Service {
 
 /// Checks a request before anything is proposed, and converts its records to the form in which the log stores them.
 pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<RecordBatch, ApiError> {
-    default_log(&request.log)?;
     default_group(request.group)?;
     let mut conditions =
         Conditions { expected_offset: request.expected_offset, fencing_token: request.fencing_token, producer: None };
@@ -110,11 +109,6 @@ fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiErr
 
 fn malformed(what: String) -> ApiError {
     ApiError::Malformed { what }
-}
-
-/// There is one log, and its name is empty.
-pub(crate) fn default_log(name: &str) -> Result<(), ApiError> {
-    if name.is_empty() { Ok(()) } else { Err(ApiError::UnknownLog { name: name.to_owned() }) }
 }
 
 /// There is one Raft group. A request for another one gets an error instead of being ignored.

@@ -17,7 +17,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_auth::Action;
 use seedlog_log::RecordBatch;
-use seedlog_raft::Pending;
+use seedlog_raft::{Partition, Pending};
 use seedlog_trace::TRACEPARENT;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -55,7 +55,8 @@ where
 {
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
-    let mut proposing = pin!(none_from(|(batch, in_answer, call)| service.propose(batch, in_answer, call)));
+    let mut proposing =
+        pin!(none_from(|(partition, batch, in_answer, call)| service.propose(partition, batch, in_answer, call)));
     let mut first = pin!(none_from(|owed| service.answer(owed)));
     let mut behind: VecDeque<Owed> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
@@ -100,9 +101,9 @@ where
                     let header = |name| Some(if name == TRACEPARENT { &*request.traceparent } else { &request.tracestate });
                     let call = Call::begin(&service, Method::ProduceStream, header);
                     let in_answer = request.errors_in_answers;
-                    let allowed = call.log_span().in_scope(|| service.may(Action::Produce, &request.log));
-                    match allowed.and_then(|()| accept(request, service.limits())) {
-                        Ok(batch) => proposing.set(Some(service.propose(batch, in_answer, call))),
+                    let opened = call.log_span().in_scope(|| service.open(Action::Produce, &request.log));
+                    match opened.and_then(|partition| Ok((partition, accept(request, service.limits())?))) {
+                        Ok((partition, batch)) => proposing.set(Some(service.propose(partition, batch, in_answer, call))),
                         Err(refused) => {
                             taking = in_answer;
                             behind.push_back(Owed::Answer(failure(refused, in_answer, call)));
@@ -154,9 +155,9 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
-    async fn propose(&self, batch: RecordBatch, in_answer: bool, call: Call) -> (Owed, bool) {
+    async fn propose(&self, partition: Partition, batch: RecordBatch, in_answer: bool, call: Call) -> (Owed, bool) {
         let bytes = self.traffic().requested(&batch);
-        match self.node().propose_for(call.trace(), batch).await {
+        match partition.propose_for(call.trace(), batch).await {
             Err(refused) => (Owed::Answer(failure(self.produce_error(refused), in_answer, call)), !in_answer),
             Ok(pending) => (Owed::Outcome { pending, bytes, in_answer, call }, false),
         }

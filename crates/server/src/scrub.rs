@@ -18,7 +18,8 @@ pub fn scrub(
     service: Service,
     request: ScrubRequest,
 ) -> Result<impl Stream<Item = Result<ScrubResponse, ApiError>>, ApiError> {
-    service.may(Action::Admin, &request.log)?;
+    service.open(Action::Admin, &request.log)?;
+    let node = service.open_cluster()?.clone();
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
         let told = |seen| {
@@ -28,7 +29,7 @@ pub fn scrub(
         let done = seedlog_runtime::select! {
             () = answers.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
-            scrubbed = service.node().scrub(told) => match scrubbed {
+            scrubbed = node.scrub(told) => match scrubbed {
                 Ok((seen, lost)) => Ok(ScrubResponse { lost, done: true, ..shown(seen) }),
                 Err(reason) => Err(error::stopped(reason)),
             },

@@ -15,19 +15,19 @@ impl Service {
     /// # Errors
     /// If the caller may do nothing with the log.
     pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
-        self.may_see("")?;
-        let is_lasting = self.node().why_not_ready().is_some_and(|why| why.is_lasting());
-        let ready = seedlog_runtime::clock::timeout(READY_MAX, self.node().ready());
+        self.open_status()?;
+        let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
+        let ready = seedlog_runtime::clock::timeout(READY_MAX, self.monitor().ready());
         if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
             tracing::debug!("this node is not ready, so its list of the servers may be incomplete");
         }
-        let status = self.node().status();
+        let status = self.monitor().status();
         let gossip = self.gossip_servers();
-        let why_not_ready = self.node().why_not_ready();
+        let why_not_ready = self.monitor().why_not_ready();
         let mut servers = servers(&status, self.cluster_id(), self.rpc_addr());
-        let SyncLatency { heartbeat, sync } = self.node().sync_latency();
-        let disk_free_bytes = self.node().disk_free_bytes();
-        let least = self.node().sync_latency().heartbeat_least().unwrap_or_default();
+        let SyncLatency { heartbeat, sync } = self.monitor().sync_latency();
+        let disk_free_bytes = self.monitor().disk_free_bytes();
+        let least = self.monitor().sync_latency().heartbeat_least().unwrap_or_default();
         for server in &mut servers {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
@@ -56,7 +56,7 @@ impl Service {
 
     /// A list that tells nothing about the cluster: it names this server's address as that of the leader.
     pub(crate) fn only_this_server(&self) -> GetServersResponse {
-        let status = self.node().status();
+        let status = self.monitor().status();
         let own = status.members.iter().find(|member| member.node_id == status.node_id);
         let outside = self.addrs_outside().and_then(|addrs| addrs.of(&own?.name));
         let rpc_addr = outside.unwrap_or_else(|| self.rpc_addr().to_owned());

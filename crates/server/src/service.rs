@@ -3,13 +3,14 @@
 use crate::call::{Call, Calls};
 use crate::client_addrs::ClientAddrs;
 use crate::limits::Limits;
+use crate::open::GuardedNode;
 use crate::program::Program;
 use crate::stopping::Stopping;
 use crate::traffic::Traffic;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
-use seedlog_raft::Node;
+use seedlog_raft::{Monitor, Node};
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub struct Service {
 }
 
 struct Shared {
-    node: Node,
+    node: GuardedNode,
     cluster_id: u128,
     rpc_addr: String,
     limits: Limits,
@@ -69,9 +70,9 @@ impl Service {
         gossip: Gossip,
         acl: Option<Acl>,
     ) -> Service {
-        let calls = Arc::new(Calls::new(node.tracer().clone()));
+        let calls = Arc::new(Calls::new(node.monitor().tracer().clone()));
         let shared = Shared {
-            node,
+            node: GuardedNode::new(node),
             cluster_id,
             rpc_addr,
             limits,
@@ -153,7 +154,11 @@ impl Service {
         self.shared.program.as_ref()
     }
 
-    pub(crate) fn node(&self) -> &Node {
+    pub(crate) fn monitor(&self) -> &Monitor {
+        self.shared.node.monitor()
+    }
+
+    pub(crate) fn node(&self) -> &GuardedNode {
         &self.shared.node
     }
 

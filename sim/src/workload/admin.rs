@@ -76,7 +76,7 @@ pub async fn retention(plan: Plan, world: World) {
             // No record reaches this age during the run.
             _ => Retention { bytes_max: 0, age_ms_max: rng.random_range(40_000..=60_000) },
         };
-        let first_before = world.agents().iter().map(|(_, agent)| agent.node().range().0).max();
+        let first_before = world.agents().iter().map(|(_, agent)| agent.node().partition().range().0).max();
         let Retention { bytes_max, age_ms_max } = retention;
         let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
         world.lock().history.limits.push(limit);

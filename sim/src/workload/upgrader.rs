@@ -42,7 +42,7 @@ pub async fn raise_at_last(mut caller: Caller, world: World) {
 /// Removes members whose disks were replaced. They never report a new level.
 async fn remove_lost_members(caller: &mut Caller, world: &World) {
     let Some((_, leader)) = world.leader() else { return };
-    for member in leader.node().status().members {
+    for member in leader.node().monitor().status().members {
         let is_lost = world.lock().node_of(member.node_id).is_none();
         if is_lost {
             let removed = caller.client().remove_server(&format!("{:016x}", member.node_id)).await;

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 async fn start() -> Agent {
     let config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
     let agent = Agent::start(config, Arc::new(SimDisk::new(1))).await.expect("it starts");
-    agent.node().ready().await.expect("it does not stop");
+    agent.node().monitor().ready().await.expect("it does not stop");
     agent
 }
 

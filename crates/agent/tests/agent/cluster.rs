@@ -44,7 +44,7 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 pub fn voters(agent: &Agent) -> usize {
-    agent.node().status().members.iter().filter(|member| member.voter).count()
+    agent.node().monitor().status().members.iter().filter(|member| member.voter).count()
 }
 
 /// A macro, because the generated client has another type in the simulation, so no function can name it.
@@ -90,7 +90,7 @@ async fn the_books_scenario_nodes_join_replicate_and_one_leaves() {
         let consumed = client!(agent).consume(at(1, 0)).await.unwrap().into_inner();
         assert_eq!(consumed.record.unwrap().value, "bar");
     }
-    assert_eq!(second.node().range(), (0, 1));
+    assert_eq!(second.node().partition().range(), (0, 1));
     first.shutdown().await;
     third.shutdown().await;
 }
@@ -112,7 +112,7 @@ async fn a_leader_that_stops_hands_over_before_it_closes_its_port() {
     let first = start(config("node-0", &[])).await;
     let second = start(config("node-1", &[&first])).await;
     until("two voters", || [&first, &second].iter().all(|agent| voters(agent) == 2)).await;
-    let leader = || second.node().status().leader_id;
+    let leader = || second.node().monitor().status().leader_id;
     until("the first leads", || leader() == Some(first.identity().node_id)).await;
     first.shutdown().await;
     // The second node could not win this election without the vote of the first.
@@ -192,7 +192,7 @@ async fn a_new_node_with_the_name_of_a_running_one_does_not_start() {
     let first = start(config("ubuntu", &[])).await;
     let second = Agent::start(config("ubuntu", &[&first]), Arc::new(SimDisk::new(1)));
     assert!(matches!(clock::timeout(SOON, second).await, Ok(Err(StartError::NameTaken { .. }))));
-    assert_eq!(first.node().status().members.len(), 1);
+    assert_eq!(first.node().monitor().status().members.len(), 1);
     first.shutdown().await;
 }
 

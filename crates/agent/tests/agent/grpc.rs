@@ -24,7 +24,7 @@ const SOON: Duration = Duration::from_secs(20);
 async fn start(disk: &Arc<SimDisk>) -> Agent {
     let config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
     let agent = Agent::start(config, disk.clone()).await.expect("it starts");
-    clock::timeout(SOON, agent.node().ready()).await.expect("it is ready soon").expect("it does not stop");
+    clock::timeout(SOON, agent.node().monitor().ready()).await.expect("it is ready soon").expect("it does not stop");
     agent
 }
 

@@ -18,7 +18,7 @@ async fn start(disk: &Arc<SimDisk>) -> Agent {
     // No scrub by itself: the test asks for it.
     let config = Config { http_addr: Some(any), scrub_bytes_per_s: 0, ..Config::new("/data".into(), any) };
     let agent = Agent::start(config, disk.clone()).await.expect("it starts");
-    clock::timeout(SOON, agent.node().ready()).await.expect("it is ready soon").expect("it does not stop");
+    clock::timeout(SOON, agent.node().monitor().ready()).await.expect("it is ready soon").expect("it does not stop");
     agent
 }
 

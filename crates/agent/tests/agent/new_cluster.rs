@@ -44,7 +44,7 @@ async fn survivor() -> (Arc<SimDisk>, Identity) {
     until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
     assert_eq!(produce(&first, 1, "a").await, (0, false));
     assert_eq!(produce(&first, 2, "b").await, (1, false));
-    until("the follower has the records", || second.node().range() == (0, 2)).await;
+    until("the follower has the records", || second.node().partition().range() == (0, 2)).await;
     let identity = second.identity();
     // Without the first node there is no majority.
     first.shutdown().await;
@@ -70,7 +70,7 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
     assert_eq!(founder.identity(), new);
     assert_eq!(produce(&founder, 2, "b").await, (1, true), "the log knows the producer");
     assert_eq!(produce(&founder, 3, "c").await, (2, false));
-    assert_eq!(founder.node().status().members[0].name, "node-2");
+    assert_eq!(founder.node().monitor().status().members[0].name, "node-2");
 
     let joined = start(config("node-3", "/data", &[&founder]), &Arc::new(SimDisk::new(3))).await;
     // The survivor starts again by mistake, in its old directory and with its old name.
@@ -79,8 +79,8 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
     let mistaken = start(config("node-2", "/old", &[&founder]), &copy).await;
     until("two voters", || voters(&founder) == 2 && voters(&joined) == 2).await;
     assert_eq!(produce(&joined, 4, "d").await, (3, false));
-    until("the new node has all records", || joined.node().range() == (0, 4)).await;
-    assert_eq!((mistaken.identity(), mistaken.node().range()), (old, (0, 2)));
+    until("the new node has all records", || joined.node().partition().range() == (0, 4)).await;
+    assert_eq!((mistaken.identity(), mistaken.node().partition().range()), (old, (0, 2)));
     assert_eq!(voters(&founder), 2);
     for agent in [mistaken, joined, founder] {
         agent.shutdown().await;

@@ -27,7 +27,7 @@ async fn start_with(disk: &Arc<SimDisk>, change: impl FnOnce(&mut Config)) -> Ag
     let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
     change(&mut config);
     let agent = Agent::start(config, disk.clone()).await.expect("it starts");
-    clock::timeout(SOON, agent.node().ready()).await.expect("it is ready soon").expect("it does not stop");
+    clock::timeout(SOON, agent.node().monitor().ready()).await.expect("it is ready soon").expect("it does not stop");
     agent
 }
 

@@ -61,7 +61,7 @@ async fn a_first_start_that_was_interrupted_is_completed() {
         let gossip_addr = Some(([127, 0, 0, 1], 0).into());
         let config = Config { bootstrap: expect.is_empty(), bootstrap_expect: expect, gossip_addr, ..config() };
         let agent = Agent::start(config, disk).await.unwrap();
-        clock::timeout(Duration::from_secs(20), agent.node().ready()).await.expect("it leads soon").unwrap();
+        clock::timeout(Duration::from_secs(20), agent.node().monitor().ready()).await.expect("it leads soon").unwrap();
         assert_eq!(agent.identity().cluster_id, 9);
         agent.shutdown().await;
     }
@@ -71,9 +71,9 @@ async fn a_first_start_that_was_interrupted_is_completed() {
 async fn a_damaged_log_is_refused_with_file_position_and_offsets() {
     let disk = Arc::new(SimDisk::new(1));
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
-    agent.node().ready().await.unwrap();
+    agent.node().monitor().ready().await.unwrap();
     for _ in 0..20 {
-        agent.node().produce(vec!["x".repeat(100).into()]).await.unwrap();
+        agent.node().partition().produce(vec!["x".repeat(100).into()]).await.unwrap();
     }
     agent.shutdown().await;
     let store = disk.paths().into_iter().find(|path| path.extension().is_some_and(|e| e == "store")).unwrap();
@@ -93,9 +93,9 @@ async fn a_failed_sync_stops_the_agent_and_says_why() {
     use seedlog_runtime::disk::sim::{Fault, FaultKind};
     let disk = Arc::new(SimDisk::new(1));
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
-    agent.node().ready().await.unwrap();
+    agent.node().monitor().ready().await.unwrap();
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
-    agent.node().produce(vec!["lost".into()]).await.unwrap_err();
+    agent.node().partition().produce(vec!["lost".into()]).await.unwrap_err();
     let reason = clock::timeout(Duration::from_secs(20), agent.stopped()).await.expect("it stops by itself");
     let StopReason::Failed(why) = reason else { panic!("it was not asked to stop") };
     assert!(why.contains(".store"), "{why}");

@@ -29,7 +29,7 @@ impl OwnNode {
         })?;
         let config = Config::new(dir.path().to_owned(), (Ipv4Addr::LOCALHOST, 0).into());
         let agent = Agent::start(config, Arc::new(RealDisk::new())).await?;
-        match clock::timeout(READY_MAX, agent.node().ready()).await {
+        match clock::timeout(READY_MAX, agent.node().monitor().ready()).await {
             Ok(Ok(())) => Ok(OwnNode { agent, dir }),
             Ok(Err(why)) => Err(Failure::new(format!("the node has stopped: {why}"))),
             Err(_) => Err(Failure::new(format!("the node is not ready after {READY_MAX:?}"))),

@@ -33,7 +33,7 @@ pub async fn follow(node: Node, mut calls: mpsc::Receiver<Message>) {
                         call.steps.push(step);
                     }
                 }
-                node.tracer().export(spans_of(&node, &call, &silent));
+                node.monitor().tracer().export(spans_of(&node, &call, &silent));
             }
         }
     }

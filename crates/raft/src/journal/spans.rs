@@ -40,7 +40,7 @@ pub struct Forward {
 
 /// Begins the span of a call that `leader` gets. Returns also what this node tells the leader.
 pub fn to_leader(node: &Node, leader: u64, call: &Call) -> (Forward, v1::Trace) {
-    let span_id = node.tracer().span_id();
+    let span_id = node.monitor().tracer().span_id();
     (Forward { span_id, leader }, to_wire(&Context { span_id, ..call.context.clone() }, call.age()))
 }
 
@@ -48,7 +48,7 @@ impl Traced {
     /// Exports the spans if the tracer keeps the call. `entry` is the committed entry if this node led.
     pub fn end(self, node: &Node, entry: Option<EntryId>, error: Option<&ProduceError>) {
         let Traced { call, proposed, forward } = self;
-        let Some(kept) = node.tracer().end(&call, clock::now()) else { return };
+        let Some(kept) = node.monitor().tracer().end(&call, clock::now()) else { return };
         if let Some(entry) = entry {
             let steps = node.journal().steps_of(entry, kept.call.began());
             return node.ended_calls().add(EndedCall { kept, proposed, entry, steps });
@@ -63,7 +63,7 @@ impl Traced {
             }
             None => below_call.span("commit", proposed, kept.ended),
         };
-        node.tracer().export(vec![propose, Span { error: error.map(ToString::to_string), ..rest }]);
+        node.monitor().tracer().export(vec![propose, Span { error: error.map(ToString::to_string), ..rest }]);
     }
 }
 
@@ -110,7 +110,7 @@ impl<'a> Spans<'a> {
     fn span(&self, name: &'static str, began: Instant, ended: Instant) -> Span {
         Span {
             trace_id: self.parent.trace_id,
-            span_id: self.node.tracer().span_id(),
+            span_id: self.node.monitor().tracer().span_id(),
             parent_id: self.parent.span_id,
             state: self.parent.state.clone(),
             name,

@@ -4,7 +4,7 @@
 use super::replace::voters;
 use crate::error::ChangeError;
 use crate::leader::Leading;
-use crate::node::Node;
+use crate::membership::Membership;
 use crate::types::{Peer, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -32,7 +32,7 @@ pub(crate) struct ChangeLock<'a>(
     #[expect(dead_code, reason = "held for as long as the change takes")] MutexGuard<'a, ()>,
 );
 
-impl Node {
+impl Membership {
     /// Adds a learner. Works only on the leader.
     ///
     /// # Errors
@@ -57,7 +57,7 @@ impl Node {
     /// Removes a voter or a learner. Works only on the leader, and does not wait for another change.
     ///
     /// # Errors
-    /// As [`Node::change_voters`].
+    /// As [`Membership::change_voters`].
     pub async fn remove_at_once(&self, node_id: u64) -> Result<(), ChangeError> {
         self.remove_locked(&self.try_lock_changes()?, node_id).await
     }
@@ -84,12 +84,12 @@ impl Node {
         let deadline = clock::now() + TRANSFER_MAX;
         let mut tried = None;
         loop {
-            let leading = self.next_leader(tried.as_ref(), deadline).await;
+            let leading = self.node.next_leader(tried.as_ref(), deadline).await;
             let done = match (&leading, &change) {
                 (Leading::ThisNode, _) => self.change_here(change.clone()).await,
                 (Leading::OtherNode(leader), Change::Transfer(to)) if leader.node_id == *to => Ok(()),
                 (Leading::OtherNode(leader), _) => {
-                    self.peers().change(leader, change.clone()).await.map_err(ChangeError::from_failure)
+                    self.node.peers().change(leader, change.clone()).await.map_err(ChangeError::from_failure)
                 }
                 // There was no leader in time, or this node has stopped.
                 (Leading::Unknown, _) => return Err(ChangeError::NotLeader { leader: None }),
@@ -117,7 +117,7 @@ impl Node {
     }
 
     async fn remove_locked(&self, lock: &ChangeLock<'_>, node_id: u64) -> Result<(), ChangeError> {
-        let status = self.status();
+        let status = self.node.monitor().status();
         let Some(member) = status.members.iter().find(|member| member.node_id == node_id) else {
             return Err(ChangeError::NoMember { node_id });
         };
@@ -156,7 +156,7 @@ impl Node {
     /// Waits until this node makes no other change, and until the last change of the leader before it is committed.
     pub(crate) async fn lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
         let locked = async {
-            let lock = self.change_lock().lock().await;
+            let lock = self.node.change_lock().lock().await;
             self.last_change_committed().await;
             ChangeLock(lock)
         };
@@ -167,7 +167,7 @@ impl Node {
     /// before that. A new leader commits the newest membership with the first entry of its own term.
     async fn last_change_committed(&self) {
         // The metrics only say when to look again. They can be older than a leadership that another node knows of.
-        let mut news = self.raft().metrics();
+        let mut news = self.node.raft().metrics();
         let is_settled = |state: &RaftState<TypeConfig>| {
             let memberships = &state.membership_state;
             !state.server_state.is_leader() || memberships.committed().log_id() == memberships.effective().log_id()
@@ -176,7 +176,7 @@ impl Node {
         let relevant = |metrics: &RaftMetrics<TypeConfig>| (metrics.current_leader, metrics.last_applied);
         loop {
             let seen = relevant(&news.borrow_watched());
-            if !matches!(self.raft().with_raft_state(is_settled).await, Ok(false)) {
+            if !matches!(self.node.raft().with_raft_state(is_settled).await, Ok(false)) {
                 return;
             }
             while relevant(&news.borrow_watched()) == seen {
@@ -188,11 +188,11 @@ impl Node {
     }
 
     pub(super) fn try_lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
-        self.change_lock().try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
+        self.node.change_lock().try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
     }
 
     pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
-        let status = self.status();
+        let status = self.node.monitor().status();
         let me = status.node_id;
         if status.leader_id != Some(me) {
             return Err(ChangeError::NotLeader { leader: None });
@@ -201,13 +201,14 @@ impl Node {
             return Ok(());
         }
         let to = self.successor(&status, to).await?;
-        self.handover_term().fetch_max(status.term, Ordering::Relaxed);
-        self.raft()
+        self.node.handover_term().fetch_max(status.term, Ordering::Relaxed);
+        self.node
+            .raft()
             .trigger()
             .transfer_leader(to)
             .await
-            .map_err(|fatal| ChangeError::Stopped(self.stopped_by(&fatal)))?;
-        let mut seen = self.raft().server_metrics();
+            .map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
+        let mut seen = self.node.raft().server_metrics();
         let other_leads = async {
             loop {
                 match seen.borrow_watched().current_leader {
@@ -231,18 +232,18 @@ impl Node {
     pub(super) async fn change(&self, _: &ChangeLock<'_>, change: ChangeMembers<u64, Peer>) -> Result<(), ChangeError> {
         // openraft lets a removed leader lead for a moment longer. In this time, the node must not change the membership:
         // openraft would panic, or add the change to a log that is no longer the node's own.
-        let me = self.config().node_id;
+        let me = self.node.config().node_id;
         let is_member = move |state: &RaftState<TypeConfig>| state.membership_state.effective().get_node(&me).is_some();
         // If the disk stalls, openraft does not answer.
-        let answer = clock::timeout(LOCK_WAIT_MAX, self.raft().with_raft_state(is_member)).await;
+        let answer = clock::timeout(LOCK_WAIT_MAX, self.node.raft().with_raft_state(is_member)).await;
         if matches!(answer, Ok(Ok(false)) | Err(_)) {
             return Err(ChangeError::NotLeader { leader: None });
         }
         // `false`: a removed voter leaves the cluster and does not stay as a learner.
         let changed = select! {
             // The change may already be on its way.
-            reason = self.stopped() => return Err(ChangeError::Unknown { reason: reason.to_string() }),
-            changed = clock::timeout(CHANGE_MAX, self.raft().change_membership(change, false)) => changed,
+            reason = self.node.stopped() => return Err(ChangeError::Unknown { reason: reason.to_string() }),
+            changed = clock::timeout(CHANGE_MAX, self.node.raft().change_membership(change, false)) => changed,
         };
         match changed {
             Ok(Ok(_)) => Ok(()),
@@ -253,7 +254,7 @@ impl Node {
 
     pub(super) fn change_error(&self, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
         match error {
-            RaftError::Fatal(fatal) => ChangeError::Unknown { reason: self.stopped_by(&fatal).to_string() },
+            RaftError::Fatal(fatal) => ChangeError::Unknown { reason: self.node.stopped_by(&fatal).to_string() },
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
                 ChangeError::NotLeader { leader: crate::leader::hint(forward) }
             }

@@ -1,6 +1,6 @@
 //! [`Changes`] tells tasks of other crates that the leader, the membership or the progress of a peer has changed.
 
-use crate::node::Node;
+use crate::membership::Membership;
 use crate::stop::StopReason;
 use crate::types::{self, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
@@ -18,16 +18,16 @@ pub struct Changes {
     all: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
 }
 
-impl Node {
+impl Membership {
     /// Reports the changes from now on.
     pub fn changes(&self) -> Changes {
-        Changes { rare: self.raft().server_metrics(), all: self.raft().metrics() }
+        Changes { rare: self.node.raft().server_metrics(), all: self.node.raft().metrics() }
     }
 
     /// The other members that have not answered this leader for longer than `for_long`. Leaves out members that have
     /// never answered it. Empty if another node leads.
     pub fn silent_members(&self, for_long: Duration) -> BTreeSet<u64> {
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let answered = metrics.heartbeat.iter().flatten().filter(|(node_id, _)| **node_id != metrics.id);
         let silent = answered.filter(|(_, last)| last.is_some_and(|last| last.elapsed() > for_long));
@@ -39,16 +39,16 @@ impl Node {
     /// # Errors
     /// If the node stops first.
     pub async fn committed_member(&self) -> Result<(), StopReason> {
-        let mut rare = self.raft().server_metrics();
+        let mut rare = self.node.raft().server_metrics();
         while !self.is_committed_member() {
             // The membership may be committed and not applied yet.
             let committed = rare.borrow_watched().committed_membership_config.log_id().as_ref().map(types::entry_id);
             select! {
-                reason = self.stopped() => return Err(reason),
+                reason = self.node.stopped() => return Err(reason),
                 changed = rare.changed() => if changed.is_err() {
-                    return Err(self.stopped().await);
+                    return Err(self.node.stopped().await);
                 },
-                _ = self.progress().wait_for(|applied| applied.last >= committed), if !self.has_applied(committed) => {}
+                _ = self.node.progress().wait_for(|applied| applied.last >= committed), if !self.node.has_applied(committed) => {}
             }
         }
         Ok(())
@@ -56,13 +56,13 @@ impl Node {
 }
 
 impl Changes {
-    /// Returns when the leader or the membership has changed and [`Node::status`] shows it. Does not return after
+    /// Returns when the leader or the membership has changed and [`Monitor::status`] shows it. Does not return after
     /// openraft has ended.
     pub async fn cluster_changed(&mut self) {
         if self.rare.changed().await.is_err() {
             pending().await
         }
-        // openraft updates the metrics behind [`Node::status`] a little later.
+        // openraft updates the metrics behind [`Monitor::status`] a little later.
         loop {
             let rare = self.rare.borrow_watched().clone();
             let is_told = {

@@ -79,7 +79,7 @@ pub async fn follow_stalled_disk(node: Node) {
             () = clock::sleep(pause) => {}
         }
         pause = node.config().heartbeat;
-        let stalled = node.disk_works().err();
+        let stalled = node.monitor().disk_works().err();
         let is_stalled = stalled.is_some();
         match (was_stalled, stalled) {
             (false, Some(stalled)) => tracing::error!("{stalled}"),
@@ -100,12 +100,12 @@ pub async fn follow_stalled_disk(node: Node) {
 
 /// The stalled leader accepts no more entries, so the other voters soon have all of them.
 async fn hand_over_stalled_disk(node: &Node) {
-    let status = node.status();
-    if status.role != Role::Leader || !node.are_others_a_majority() {
+    let status = node.monitor().status();
+    if status.role != Role::Leader || !node.monitor().are_others_a_majority() {
         return;
     }
     for Member { node_id, .. } in caught_up(&status) {
-        match node.transfer_here(Some(node_id)).await {
+        match node.membership().transfer_here(Some(node_id)).await {
             // This leader does not learn of its successor before its disk has saved the vote.
             Ok(()) | Err(ChangeError::Unknown { .. } | ChangeError::OtherLeads { .. }) => return,
             Err(error) => tracing::debug!(%error, "this voter does not take over from the stalled leader"),
@@ -114,7 +114,7 @@ async fn hand_over_stalled_disk(node: &Node) {
 }
 
 async fn hand_over_damaged_log(node: &Node) {
-    let status = node.status();
+    let status = node.monitor().status();
     if status.role != Role::Leader {
         return;
     }
@@ -123,14 +123,14 @@ async fn hand_over_damaged_log(node: &Node) {
         return;
     };
     tracing::warn!(to = format!("{node_id:016x}"), "this leader's log is damaged: transferring the leadership");
-    if let Err(error) = node.transfer_here(Some(node_id)).await {
+    if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
         tracing::warn!(%error, "the transfer of the leadership failed");
     }
 }
 
 async fn hand_over_full_disk(node: &Node, told: &mut bool) {
     // There may be free space again, or another leader.
-    if node.status().role != Role::Leader
+    if node.monitor().status().role != Role::Leader
         || node.disk_space().reserve(node.config().produce_bytes_max as u64).await.is_ok()
     {
         *told = false;
@@ -138,14 +138,14 @@ async fn hand_over_full_disk(node: &Node, told: &mut bool) {
     }
     // The new leader must have space for at least one call of the largest size.
     let wanted = node.config().produce_bytes_max as u64;
-    for Member { node_id, rpc_addr, .. } in caught_up(&node.status()) {
+    for Member { node_id, rpc_addr, .. } in caught_up(&node.monitor().status()) {
         match node.peers().free_record_bytes(node_id, &rpc_addr).await {
             Ok(free) if free >= wanted => {
                 tracing::warn!(
                     to = format!("{node_id:016x}"),
                     "this leader's disk is full: transferring the leadership"
                 );
-                if let Err(error) = node.transfer_here(Some(node_id)).await {
+                if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
                     tracing::warn!(%error, "the transfer of the leadership failed");
                 }
                 return;

@@ -3,6 +3,7 @@
 
 use super::change::ChangeLock;
 use crate::error::{ChangeError, ProduceError, ReadError};
+use crate::membership::Membership;
 use crate::node::Node;
 use crate::status::Member;
 use crate::types::{Payload, Peer, Proposal, RaftEntry};
@@ -20,26 +21,26 @@ use std::time::Duration;
 /// is not longer than a forwarding node waits.
 const RAISE_MAX: Duration = Duration::from_secs(5);
 
-impl Node {
+impl Membership {
     /// Raises the cluster's feature level to the newest one that a member supports, and returns it.
     ///
     /// # Errors
     /// [`ChangeError::TooOld`] if another member does not support this level.
     pub async fn raise_level(&self) -> Result<FeatureLevel, ChangeError> {
         self.ask_leader(Change::RaiseLevel(v1::RaiseLevel {})).await?;
-        self.linearize().await.map(|applied| applied.level).map_err(not_read)
+        self.node.linearize().await.map(|applied| applied.level).map_err(not_read)
     }
 
     pub(crate) async fn raise_level_here(&self) -> Result<(), ChangeError> {
         let _lock = self.lock_changes().await?;
         // If this node leads in a later term when the command is in the log, the command is void.
-        let term = self.status().term;
+        let term = self.node.monitor().status().term;
         // An earlier command may have been void, so a level that was only proposed does not count.
-        let current = self.linearize().await.map_err(not_read)?.level;
-        let mut members = self.status().members;
+        let current = self.node.linearize().await.map_err(not_read)?.level;
+        let mut members = self.node.monitor().status().members;
         // The membership may still have an older level for this node.
-        for member in members.iter_mut().filter(|member| member.node_id == self.config().node_id) {
-            member.level = self.config().level;
+        for member in members.iter_mut().filter(|member| member.node_id == self.node.config().node_id) {
+            member.level = self.node.config().level;
         }
         let level = members.iter().map(|member| member.level).max().unwrap_or_default();
         let lacking = members.iter().filter(|member| member.level < level).map(Member::shown);
@@ -51,13 +52,13 @@ impl Node {
             return Ok(());
         }
         // The command may take effect even if this call fails.
-        self.inner.level_proposed.fetch_max(level.0, Ordering::Relaxed);
+        self.node.group.level_proposed.fetch_max(level.0, Ordering::Relaxed);
         let payload = Command::RaiseLevel { term, level }.encode().into();
         let proposal = Proposal::new(true, 0, payload);
         let unknown = |reason: String| ChangeError::Unknown { reason };
         let raised = select! {
-            reason = self.stopped() => return Err(unknown(reason.to_string())),
-            raised = clock::timeout(RAISE_MAX, self.raft().client_write(proposal)) => raised,
+            reason = self.node.stopped() => return Err(unknown(reason.to_string())),
+            raised = clock::timeout(RAISE_MAX, self.node.raft().client_write(proposal)) => raised,
         };
         match raised.map_err(|late| unknown(late.to_string()))?.map_err(|error| self.change_error(error))?.data.outcome
         {
@@ -72,11 +73,11 @@ impl Node {
     /// Notes in the membership that a member has this name and supports this level. Works only on the leader.
     ///
     /// # Errors
-    /// As [`Node::change_voters`].
+    /// As [`Membership::change_voters`].
     pub async fn update_member(&self, node_id: u64, name: String, level: FeatureLevel) -> Result<(), ChangeError> {
         let lock = self.try_lock_changes()?;
         let known = {
-            let metrics = self.raft().metrics();
+            let metrics = self.node.raft().metrics();
             let seen = metrics.borrow_watched();
             seen.membership_config.membership().get_node(&node_id).cloned()
         };
@@ -93,7 +94,7 @@ impl Node {
         if peer.level < level {
             return Err(ChangeError::TooOld { level, nodes: nodes() });
         }
-        let answer = self.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
+        let answer = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
         let silent = |status: tonic::Status| ChangeError::Refused {
             reason: format!(
                 "{} ({node_id:016x}) does not answer at {}: {}",
@@ -107,18 +108,36 @@ impl Node {
 
     /// The cluster's level, or the one to which this leader may just be raising it.
     async fn settled_level(&self, _: &ChangeLock<'_>) -> Result<FeatureLevel, ChangeError> {
-        let applied = self.linearize().await.map_err(not_read)?;
-        Ok(applied.level.max(FeatureLevel(self.inner.level_proposed.load(Ordering::Relaxed))))
+        let applied = self.node.linearize().await.map_err(not_read)?;
+        Ok(applied.level.max(FeatureLevel(self.node.group.level_proposed.load(Ordering::Relaxed))))
     }
 
     /// Returns the cluster's level once it is above `level`, or `None` if the node stops.
     pub async fn level_above(&self, level: FeatureLevel) -> Option<FeatureLevel> {
         select! {
-            applied = self.progress().wait_for(|applied| applied.level > level) => Some(applied.level),
-            _ = self.stopped() => None,
+            applied = self.node.progress().wait_for(|applied| applied.level > level) => Some(applied.level),
+            _ = self.node.stopped() => None,
         }
     }
 
+    /// Checks an entry or a snapshot from the leader. A node that is too old for its cluster stops.
+    ///
+    /// # Errors
+    /// The reason, for the leader.
+    pub fn follows_level(&self, level: FeatureLevel) -> Result<(), String> {
+        let supported = self.node.config().level;
+        if level <= supported {
+            return Ok(());
+        }
+        let reason = format!(
+            "the cluster has feature level {level}, and this node supports only level {supported}: start a newer version"
+        );
+        self.node.fail(&reason);
+        Err(reason)
+    }
+}
+
+impl Node {
     /// Refuses an entry that a member of the cluster may not be able to read. Each entry passes here before this node
     /// proposes or forwards it.
     pub(crate) fn check_level(&self, command: bool, payload: &[u8]) -> Result<(), ProduceError> {
@@ -133,22 +152,6 @@ impl Node {
         }
     }
 
-    /// Checks an entry or a snapshot from the leader. A node that is too old for its cluster stops.
-    ///
-    /// # Errors
-    /// The reason, for the leader.
-    pub fn follows_level(&self, level: FeatureLevel) -> Result<(), String> {
-        let supported = self.config().level;
-        if level <= supported {
-            return Ok(());
-        }
-        let reason = format!(
-            "the cluster has feature level {level}, and this node supports only level {supported}: start a newer version"
-        );
-        self.fail(&reason);
-        Err(reason)
-    }
-
     /// # Errors
     /// If this node cannot read one of the entries.
     pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<(), String> {
@@ -156,7 +159,7 @@ impl Node {
             let Payload::Normal(proposal) = &entry.payload else { continue };
             let needed =
                 needed_level(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
-            self.follows_level(needed)?;
+            self.membership().follows_level(needed)?;
         }
         Ok(())
     }

@@ -13,3 +13,39 @@ pub mod handover;
 mod level;
 pub mod replace;
 mod successor;
+
+use crate::node::Node;
+use crate::types;
+use openraft::async_runtime::WatchReceiver as _;
+use ref_cast::{RefCastCustom, ref_cast_custom};
+
+/// Changes the members of the cluster, its leader and its feature level.
+#[derive(Clone, RefCastCustom)]
+#[repr(transparent)]
+pub struct Membership {
+    pub(crate) node: Node,
+}
+
+impl Node {
+    pub fn membership(&self) -> &Membership {
+        Membership::of(self)
+    }
+}
+
+impl Membership {
+    #[ref_cast_custom]
+    fn of(node: &Node) -> &Membership;
+
+    /// Whether this node belonged to no cluster when it started, and so waits until a cluster adds it.
+    pub fn is_pristine(&self) -> bool {
+        self.node.group.pristine
+    }
+
+    /// Whether the last committed membership that this node knows contains this node.
+    pub fn is_committed_member(&self) -> bool {
+        let seen = self.node.server_metrics().borrow_watched();
+        let membership = &seen.committed_membership_config;
+        self.node.has_applied(membership.log_id().as_ref().map(types::entry_id))
+            && membership.membership().get_node(&self.node.config().node_id).is_some()
+    }
+}

@@ -4,7 +4,7 @@
 //! heartbeat. Gossip plays no part.
 
 use crate::error::ChangeError;
-use crate::node::Node;
+use crate::membership::Membership;
 use crate::status::{Member, Status};
 use crate::types::Peer;
 use openraft::async_runtime::WatchReceiver as _;
@@ -20,7 +20,7 @@ pub const LAG_MAX: u64 = 64;
 /// must try again then.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
 
-impl Node {
+impl Membership {
     /// Replaces the voter `old` by `new`. If `new` is not a member yet, `non_member` has its name and address, and the
     /// leader first adds it as a learner.
     ///
@@ -60,13 +60,13 @@ impl Node {
     }
 
     fn leading_status(&self) -> Result<Status, ChangeError> {
-        let status = self.status();
+        let status = self.node.monitor().status();
         if status.leader_id == Some(status.node_id) { Ok(status) } else { Err(ChangeError::NotLeader { leader: None }) }
     }
 
     /// Returns when `node_id` is alive and its log has caught up.
     async fn caught_up(&self, node_id: u64) -> Result<(), ChangeError> {
-        let mut metrics = self.raft().metrics();
+        let mut metrics = self.node.raft().metrics();
         let deadline = clock::now() + CATCH_UP_MAX;
         loop {
             let status = self.leading_status()?;
@@ -78,13 +78,13 @@ impl Node {
                 return Ok(());
             }
             select! {
-                reason = self.stopped() => return Err(ChangeError::Stopped(reason)),
+                reason = self.node.stopped() => return Err(ChangeError::Stopped(reason)),
                 () = clock::sleep_until(deadline) => {
                     let late = ChangeError::NotCaughtUp { node_id, behind };
                     return Err(if heard { late } else { ChangeError::NotAlive { node_id } });
                 }
                 changed = metrics.changed() => if changed.is_err() {
-                    return Err(ChangeError::Stopped(self.stopped().await));
+                    return Err(ChangeError::Stopped(self.node.stopped().await));
                 },
             }
         }
@@ -96,8 +96,8 @@ impl Node {
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
     /// change back.
     pub(super) async fn majority_answers(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
-        let mut metrics = self.raft().metrics();
-        let deadline = clock::now() + self.config().patience();
+        let mut metrics = self.node.raft().metrics();
+        let deadline = clock::now() + self.node.config().patience();
         loop {
             let status = self.leading_status()?;
             let is_silent = |member: &&Member| voters.contains(&member.node_id) && !self.is_heard(member.node_id);
@@ -108,7 +108,7 @@ impl Node {
             }
             match clock::timeout(deadline - clock::now(), metrics.changed()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(ChangeError::Stopped(self.stopped().await)),
+                Ok(Err(_)) => return Err(ChangeError::Stopped(self.node.stopped().await)),
                 Err(_) => {
                     let (voters, silent) = (voters.len(), silent.join(", "));
                     return Err(ChangeError::NoLiveMajority { alive, voters, silent });
@@ -119,10 +119,10 @@ impl Node {
 
     /// Whether this leader has heard from `node_id` recently.
     pub(super) fn is_heard(&self, node_id: u64) -> bool {
-        let metrics = self.raft().metrics();
+        let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&node_id).copied().flatten());
-        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(self.config().patience()))
+        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(self.node.config().patience()))
     }
 }
 

@@ -3,14 +3,14 @@
 
 use super::replace::LAG_MAX;
 use crate::error::ChangeError;
-use crate::node::Node;
+use crate::membership::Membership;
 use crate::peer::status_reason;
 use crate::status::{Member, Status};
 use std::cmp::Reverse;
 use std::error::Error as _;
 use tonic::Code;
 
-impl Node {
+impl Membership {
     /// Returns the voter `to`, or else the voter with the longest log, once this voter has said that it can lead.
     ///
     /// # Errors
@@ -37,7 +37,7 @@ impl Node {
 
     /// Asks the voter for the end of its log. A voter that must not lead refuses the question.
     async fn can_lead(&self, member: &Member, status: &Status) -> Result<(), String> {
-        let answer = self.peers().pre_vote(member.node_id, &member.rpc_addr, status.term).await;
+        let answer = self.node.peers().pre_vote(member.node_id, &member.rpc_addr, status.term).await;
         let last = answer.map_err(|error| refusal(&error))?.last.map_or(0, |last| last.index);
         match status.last_index.unwrap_or(0).saturating_sub(last) {
             0..=LAG_MAX => Ok(()),

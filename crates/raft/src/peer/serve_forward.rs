@@ -58,7 +58,7 @@ async fn pump(
             }
             (id, call, proposed) = async { proposing.as_mut().expect("checked").await }, if proposing.is_some() => {
                 proposing = None;
-                let tracer = node.tracer().clone();
+                let tracer = node.monitor().tracer().clone();
                 under_way.push(async move {
                     let applied = match proposed {
                         Ok(pending) => pending.applied().await,
@@ -90,7 +90,7 @@ async fn pump(
 /// Begins the leader's part of a call's trace. `None` if this node does not trace.
 fn begin(node: &Node, trace: Option<v1::Trace>) -> Option<Arc<Call>> {
     let (context, age) = from_wire(trace).unzip();
-    let call = node.tracer().begin(context, clock::now())?;
+    let call = node.monitor().tracer().begin(context, clock::now())?;
     Some(Arc::new(call.aged(age.unwrap_or_default())))
 }
 

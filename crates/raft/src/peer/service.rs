@@ -27,7 +27,7 @@ pub const PEER_SERVICE: &str = "raft.v1.RaftService";
 /// Adds `raft.v1.RaftService` to the services of a listener.
 pub fn add_peer_service(services: Services, node: Node) -> Services {
     let me = Identity { cluster_id: node.config().cluster_id, node_id: node.config().node_id };
-    let counters = node.repair_counters().clone();
+    let counters = node.monitor().repair_counters().clone();
     add(services, Service { me, backend: Backend::Node(node), counters })
 }
 
@@ -88,7 +88,7 @@ fn stopped(node: &Node, fatal: &Fatal<TypeConfig>) -> Status {
 /// # Errors
 /// If the node cannot save a vote now. openraft would wait for the disk, and the caller for openraft.
 fn can_save_vote(node: &Node) -> Result<(), Status> {
-    node.disk_works().map_err(|stalled| Status::unavailable(stalled.to_string()))
+    node.monitor().disk_works().map_err(|stalled| Status::unavailable(stalled.to_string()))
 }
 
 fn failed(node: &Node, error: &RaftError<TypeConfig>) -> Status {
@@ -156,7 +156,10 @@ impl Raft for Service {
         let caller = request.route.as_ref().map(|route| route.from).unwrap_or_default();
         let voted = node.raft().pre_vote(wire::from_pre_vote(request)?).await;
         let voted = wire::pre_voted(&voted.map_err(|error| failed(node, &error))?);
-        answer(v1::PreVoteResponse { without_caller: node.membership_without(caller).map(wire::log_id), ..voted })
+        answer(v1::PreVoteResponse {
+            without_caller: node.monitor().membership_without(caller).map(wire::log_id),
+            ..voted
+        })
     }
 
     async fn install_snapshot(
@@ -169,7 +172,7 @@ impl Raft for Service {
         node.may_append(&leader, request.acknowledged)?;
         let checkpoint = wire::intact(request.checkpoint, request.checkpoint_crc)?;
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
-        node.follows_level(level).map_err(Status::failed_precondition)?;
+        node.membership().follows_level(level).map_err(Status::failed_precondition)?;
         let checkpoint = Checkpoint::decode(&checkpoint);
         let snapshot = checkpoint.and_then(types::snapshot_of);
         let snapshot =
@@ -228,7 +231,7 @@ impl Raft for Service {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let change = request.change.ok_or_else(|| Status::invalid_argument("the request has no change"))?;
-        let changed = node.change_here(change).await;
+        let changed = node.membership().change_here(change).await;
         answer(v1::ChangeResponse { failure: changed.err().map(|error| error.to_failure()) })
     }
 

@@ -71,7 +71,7 @@ async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
     })
     .await;
     *scrub = back;
-    node.repair_counters().scrubbed(&scrubbed);
+    node.monitor().repair_counters().scrubbed(&scrubbed);
     Ok(scrubbed)
 }
 

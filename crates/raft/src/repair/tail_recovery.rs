@@ -59,7 +59,7 @@ impl Node {
     /// A follower reports that it has lost acknowledged entries, or has them again. Returns the term in which this node
     /// leads; 0 if it does not lead.
     pub(crate) async fn note_follower_loss(&self, node_id: u64, lost: bool) -> u64 {
-        let Status { role: Role::Leader, term, .. } = self.status() else { return 0 };
+        let Status { role: Role::Leader, term, .. } = self.monitor().status() else { return 0 };
         if lost {
             tracing::warn!(node = format!("{node_id:016x}"), "a follower has lost entries that it acknowledged");
         }

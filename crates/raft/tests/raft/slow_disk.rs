@@ -115,7 +115,7 @@ async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
     config.log.segment_bytes_max = segment_bytes_max;
     config.log.prewrite_bytes = 0;
     let node = Node::start(Arc::new(disk.clone()), dir.join("groups/0"), config).await.unwrap();
-    node.ready().await.unwrap();
+    node.monitor().ready().await.unwrap();
     node
 }
 
@@ -124,18 +124,18 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
-    node.produce(vec!["first".into()]).await.unwrap();
+    node.partition().produce(vec!["first".into()]).await.unwrap();
 
     let stalled = stall(&disk.reads).await;
     let readers: Vec<_> = (0..READERS)
         .map(|_| {
             let node = node.clone();
-            tokio::spawn(async move { node.read(0, 1, 1).await.unwrap()[0].bytes.clone() })
+            tokio::spawn(async move { node.partition().read(0, 1, 1).await.unwrap()[0].bytes.clone() })
         })
         .collect();
     // Lets all readers ask for the record.
     tokio::task::yield_now().await;
-    let written = clock::timeout(Duration::from_secs(20), node.produce(vec!["second".into()])).await;
+    let written = clock::timeout(Duration::from_secs(20), node.partition().produce(vec!["second".into()])).await;
     assert_eq!(written.expect("the write does not wait for the reads").unwrap().first_offset, 1);
 
     drop(stalled);
@@ -151,16 +151,16 @@ async fn the_slow_removal_of_trimmed_segments_does_not_delay_a_write() {
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 2048).await;
     for _ in 0..20 {
-        node.produce(vec![vec![0; 500].into()]).await.unwrap();
+        node.partition().produce(vec![vec![0; 500].into()]).await.unwrap();
     }
     let stalled = stall(&disk.reads).await;
     let trimmed = tokio::spawn({
         let node = node.clone();
-        async move { node.trim(15).await }
+        async move { node.partition().trim(15).await }
     });
     // The removal begins during these writes.
     for offset in 20..60 {
-        let written = clock::timeout(Duration::from_secs(20), node.produce(vec!["new".into()])).await;
+        let written = clock::timeout(Duration::from_secs(20), node.partition().produce(vec!["new".into()])).await;
         assert_eq!(written.expect("the write does not wait for the removal").unwrap().first_offset, offset);
     }
     assert!(!trimmed.is_finished());
@@ -179,27 +179,31 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         ..NodeConfig::new(1, 7, "127.0.0.1:8400")
     };
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("groups/0"), config).await.unwrap();
-    node.ready().await.unwrap();
+    node.monitor().ready().await.unwrap();
     let large = || vec![vec![0; 9_000].into()];
 
     let stalled = stall(&disk.syncs).await;
-    let late = node.produce(large()).await;
+    let late = node.partition().produce(large()).await;
     assert!(matches!(late, Err(ProduceError::Unknown { .. })), "{late:?}");
-    let busy = node.produce(large()).await;
+    let busy = node.partition().produce(large()).await;
     let Err(ProduceError::Busy { reason }) = busy else { panic!("{busy:?}") };
     assert_eq!(reason, "the memory for open requests (10000 bytes) has been taken for 200ms");
 
-    node.unready().await;
-    assert!(matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. })), "{:?}", node.why_not_ready());
+    node.monitor().unready().await;
+    assert!(
+        matches!(node.monitor().why_not_ready(), Some(Unready::DiskStalled { .. })),
+        "{:?}",
+        node.monitor().why_not_ready()
+    );
     // A small record would fit.
-    assert_eq!(node.produce(vec!["small".into()]).await, Err(ProduceError::NotLeader { leader: None }));
+    assert_eq!(node.partition().produce(vec!["small".into()]).await, Err(ProduceError::NotLeader { leader: None }));
 
     drop(stalled);
-    node.ready().await.unwrap();
+    node.monitor().ready().await.unwrap();
     let written = clock::timeout(Duration::from_secs(20), async {
         loop {
             // The first sync after the stall may take longer than `response_timeout` on a busy machine.
-            if let Ok(produced) = node.produce(large()).await {
+            if let Ok(produced) = node.partition().produce(large()).await {
                 break produced;
             }
         }

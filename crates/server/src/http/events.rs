@@ -17,6 +17,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::StreamExt as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Start};
+use seedlog_auth::Action;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -39,15 +40,12 @@ pub fn tail(
         service = service.expecting(Some(&cluster));
         request = ConsumeRequest { offset: seen + 1, ..ConsumeRequest::default() };
     }
-    let (node, cluster) = (service.node().clone(), shown_cluster_id(service.cluster_id()));
-    // First, because it checks whether the caller may read.
+    let (first, next) = service.open(Action::Consume, &request.log)?.range();
+    let cluster = shown_cluster_id(service.cluster_id());
     let events = consume_stream(service, request.clone())?;
-    if request.start() == Start::Offset {
-        let (first, next) = node.range();
-        // A browser gives up after an error status. After an error event it would reconnect again and again.
-        if request.offset < first {
-            return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
-        }
+    // A browser gives up after an error status. After an error event it would reconnect again and again.
+    if request.start() == Start::Offset && request.offset < first {
+        return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
     }
     let events = Answers::new(events, call.take());
     let events = events.map(move |answer| Ok::<_, Infallible>(event(answer, &cluster, as_text)));

@@ -15,7 +15,7 @@ struct Health {
 /// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
 /// or a lost leader.
 pub fn live(service: &Service) -> Result<Response, Failure> {
-    match service.node().stop_reason() {
+    match service.monitor().stop_reason() {
         Some(failed @ StopReason::Failed(_)) => Err(Failure::NotLive { what: failed.to_string() }),
         Some(StopReason::Shutdown) | None => Ok(answer::json(&Health { status: "live" })),
     }
@@ -27,18 +27,18 @@ pub fn ready(service: &Service) -> Result<Response, Failure> {
     if reasons.is_empty() {
         return Ok(answer::json(&Health { status: "ready" }));
     }
-    let what = service.node().why_not_ready().filter(Unready::is_lasting).map(|why| why.to_string());
+    let what = service.monitor().why_not_ready().filter(Unready::is_lasting).map(|why| why.to_string());
     Err(Failure::NotReady { reasons, what })
 }
 
 /// The reasons why the node is not ready. Empty if it is ready.
 pub fn not_ready(service: &Service) -> Vec<&'static str> {
-    let stopped = service.node().stop_reason();
+    let stopped = service.monitor().stop_reason();
     let stops = [
         ("SHUTTING_DOWN", service.stopping().is_set() || stopped == Some(StopReason::Shutdown)),
         ("NODE_FAILED", matches!(stopped, Some(StopReason::Failed(_)))),
     ];
-    let unready = service.node().why_not_ready().map(|why| match why {
+    let unready = service.monitor().why_not_ready().map(|why| match why {
         Unready::Removed { .. } => "REMOVED",
         Unready::NoMajority { .. } => "NO_MAJORITY",
         Unready::DiskStalled { .. } => "DISK_STALLED",

@@ -181,7 +181,7 @@ async fn serve(
         None => Query::default(),
     };
     if endpoint.takes_body() {
-        service.may_see("")?;
+        service.open_status()?;
     }
     let body = match endpoint.takes_body() {
         true => body::read(body, &parts.headers, &service).await?,

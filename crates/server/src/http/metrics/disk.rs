@@ -1,14 +1,14 @@
 //! Memory and disk: what is reserved and free, and how long writes and syncs take.
 
 use super::page::Page;
-use seedlog_raft::{DiskUse, Node, Unready};
+use seedlog_raft::{DiskUse, Monitor, Unready};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
 /// How long a scrape waits for the file system.
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
-pub async fn add(page: &mut Page, node: &Node) {
+pub async fn add(page: &mut Page, node: &Monitor) {
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
     let is_stalled = matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }));

@@ -28,7 +28,7 @@ use seedlog_raft::RepairCounters;
 
 /// The metrics of a node that serves.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
-    let node = service.node();
+    let node = service.monitor();
     let mut page = Page::new();
     connections::add(&mut page);
     page.flag("ready", READY, health::not_ready(service).is_empty());

@@ -7,7 +7,7 @@ use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
 
 pub fn add(page: &mut Page, service: &Service) {
-    let (node, status) = (service.node(), service.node().status());
+    let (node, status) = (service.monitor(), service.monitor().status());
     let (node_id, cluster_id) = (shown_id(status.node_id), shown_cluster_id(service.cluster_id()));
     page.info("node", "The ids of this node and its cluster", &[("node_id", &node_id), ("cluster_id", &cluster_id)]);
     add_position(page, &status);

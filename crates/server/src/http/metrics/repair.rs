@@ -1,11 +1,11 @@
 //! Damage, repairs and scrubs.
 
 use super::page::Page;
-use seedlog_raft::{LiveRepairs, Node, RepairCounts};
+use seedlog_raft::{LiveRepairs, Monitor, RepairCounts};
 use std::time::Duration;
 
 /// Damage that was found while the node runs, and its repair.
-pub fn add_live(page: &mut Page, node: &Node) {
+pub fn add_live(page: &mut Page, node: &Monitor) {
     let LiveRepairs { segments, entries, abandoned } = node.live_repairs();
     let help = "Damaged segments that were repaired while the node runs";
     page.counter("live_repaired_segments", help, segments);

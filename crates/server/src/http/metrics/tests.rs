@@ -105,8 +105,8 @@ async fn serving_from(disk: &SimDisk) -> Service {
     // Only calls of clients with a trace of their own are traced.
     config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;
     let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config).await.unwrap();
-    node.ready().await.unwrap();
-    node.produce(vec!["a record".into()]).await.unwrap();
+    node.monitor().ready().await.unwrap();
+    node.partition().produce(vec!["a record".into()]).await.unwrap();
     let (rpc_addr, stopping) = ("127.0.0.1:8400".to_owned(), Stopping::default());
     Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(Heard::default), None)
 }
@@ -173,7 +173,7 @@ async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
     check(&text, &[&FROM_THE_START_ON[..], &WITH_A_LOG[..]].concat());
     let labels = format!("node_id=\"{:016x}\",cluster_id=\"{:032x}\"", 0xA, 0xC);
     assert!(text.contains(&format!("seedlog_node_info{{{labels}}} 1\n")), "{text}");
-    let status = service.node().status();
+    let status = service.open_cluster().unwrap().monitor().status();
     let wanted = [
         ("seedlog_ready", 1),
         ("seedlog_is_leader", 1),
@@ -194,7 +194,7 @@ async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
     }
     service.stopping().set();
     assert_eq!(value(&scrape(Stage::Serving(service.clone())).await, "seedlog_ready"), 0.0);
-    service.node().shutdown().await;
+    service.open_cluster().unwrap().shutdown().await;
 }
 
 #[tokio::test]
@@ -202,7 +202,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     let disk = SimDisk::new(1);
     let service = serving_from(&disk).await;
     for _ in 0..3 {
-        service.node().produce(vec![vec![0; 3000].into()]).await.unwrap();
+        service.open_cluster().unwrap().partition().produce(vec![vec![0; 3000].into()]).await.unwrap();
     }
     let stores = disk.paths().into_iter().filter(|path| path.extension().is_some_and(|it| it == "store"));
     let first = stores.min().unwrap();
@@ -210,21 +210,21 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     bytes[2000] ^= 1;
     assert!(disk.tamper(&first, bytes));
     for tries in 1..3 {
-        let (scrubbed, lost) = service.node().scrub(|_| {}).await.unwrap();
+        let (scrubbed, lost) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
         assert_eq!((scrubbed.damaged, scrubbed.repaired, lost.len()), (1, 0, 1), "{lost:?}");
         let text = scrape(Stage::Serving(service.clone())).await;
         assert_eq!(value(&text, "seedlog_scrub_damaged_segments_total"), f64::from(tries));
         assert!(value(&text, "seedlog_live_repairs_abandoned_total") >= f64::from(tries), "{text}");
         assert_eq!(value(&text, "seedlog_live_repaired_segments_total"), 0.0);
     }
-    service.node().shutdown().await;
+    service.open_cluster().unwrap().shutdown().await;
 }
 
 #[tokio::test]
 async fn a_scrub_counts_once_however_often_the_metrics_are_read() {
     let service = serving().await;
     let seen = async || scrape(Stage::Serving(service.clone())).await;
-    let (scrubbed, _) = service.node().scrub(|_| {}).await.unwrap();
+    let (scrubbed, _) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
     for _ in 0..2 {
         let after = seen().await;
         check(&after, &[&FROM_THE_START_ON[..], &WITH_A_LOG[..], &[AFTER_A_SCRUB]].concat());
@@ -236,7 +236,7 @@ async fn a_scrub_counts_once_however_often_the_metrics_are_read() {
         assert!((now - 60.0..=now).contains(&ended), "{ended}, and it is {now}");
     }
     assert!(scrubbed.bytes > 0);
-    service.node().shutdown().await;
+    service.open_cluster().unwrap().shutdown().await;
 }
 
 #[tokio::test]
@@ -277,7 +277,7 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
     let exemplar = format!(" # {{trace_id=\"{:032x}\"}} ", 0xABC);
     let line = text.lines().find(|line| line.contains(&exemplar)).unwrap_or_else(|| panic!("{text}"));
     assert!(line.starts_with("seedlog_request_duration_seconds_bucket{le=") && line.contains("Produce"), "{line}");
-    service.node().shutdown().await;
+    service.open_cluster().unwrap().shutdown().await;
 }
 
 #[tokio::test]
@@ -295,5 +295,5 @@ async fn the_older_format_has_the_same_metrics() {
         assert_eq!(kinds.get(&*wanted.0), Some(&wanted.1), "{text}");
     }
     assert!(!text.contains("# EOF"), "{text}");
-    service.node().shutdown().await;
+    service.open_cluster().unwrap().shutdown().await;
 }

@@ -1,10 +1,12 @@
-//! Whether a caller may do what it asks for. Every method of [`Service`] that a client can call asks here first, so that
-//! gRPC and HTTP give the same answer.
+//! The only way from a caller to the log. A handler opens a topic or the cluster for an action, and gets a handle or a
+//! refusal. No other module of this crate can reach the node, so a handler without a check does not compile.
+//!
+//! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
 
-use crate::produce::default_log;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Action, Identity};
+use seedlog_raft::{Monitor, Node, Partition};
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{Caller, Guard};
 use std::sync::Arc;
@@ -16,28 +18,55 @@ const LOG_NAME_BYTES_MAX: usize = 256;
 /// A caller who may do any of these may also see the servers and the state of the log.
 const ANY: [Action; 3] = [Action::Consume, Action::Produce, Action::Admin];
 
-impl Service {
-    /// Checks that there is a log of this name, and that the caller may do this with it.
-    pub(crate) fn may(&self, action: Action, log: &str) -> Result<(), ApiError> {
-        self.check(&[action], log)?;
-        self.check_cluster()?;
-        default_log(log)
+/// A node of which other modules see only the status.
+pub(crate) struct GuardedNode(Node);
+
+impl GuardedNode {
+    pub fn new(node: Node) -> GuardedNode {
+        GuardedNode(node)
     }
 
-    /// Checks that there is a log of this name, and that the caller may do anything at all with it.
-    pub(crate) fn may_see(&self, log: &str) -> Result<(), ApiError> {
-        self.check(&ANY, log)?;
-        self.check_cluster()?;
-        default_log(log)
+    /// Health checks and metrics need no permission.
+    pub fn monitor(&self) -> &Monitor {
+        self.0.monitor()
+    }
+}
+
+impl Service {
+    /// Opens the partition of `topic` for `action`.
+    ///
+    /// # Errors
+    /// If the caller may not do this, expects another cluster, or names an unknown topic.
+    pub(crate) fn open(&self, action: Action, topic: &str) -> Result<Partition, ApiError> {
+        self.check(&[action], topic).map(Node::partition)
+    }
+
+    /// As [`Service::open`], to describe the topic. Each permission for the topic allows that.
+    pub(crate) fn open_to_describe(&self, topic: &str) -> Result<Partition, ApiError> {
+        self.check(&ANY, topic).map(Node::partition)
+    }
+
+    /// Opens the whole node for an administrator.
+    pub(crate) fn open_cluster(&self) -> Result<&Node, ApiError> {
+        self.check(&[Action::Admin], "")
+    }
+
+    /// Opens the status of the cluster for a caller with any permission.
+    pub(crate) fn open_status(&self) -> Result<&Monitor, ApiError> {
+        self.check(&ANY, "").map(Node::monitor)
     }
 
     /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.
-    fn check(&self, actions: &[Action], log: &str) -> Result<(), ApiError> {
+    fn check(&self, actions: &[Action], log: &str) -> Result<&Node, ApiError> {
         if log.len() > LOG_NAME_BYTES_MAX {
             let what = format!("the name of the log has {} bytes, the limit is {LOG_NAME_BYTES_MAX}", log.len());
             return Err(ApiError::Malformed { what });
         }
-        self.permit(actions, log).inspect(|()| self.caller().account.promote(Rank::Client))
+        self.permit(actions, log)?;
+        self.caller().account.promote(Rank::Client);
+        self.check_cluster()?;
+        // There is one log, and its name is empty.
+        if log.is_empty() { Ok(&self.node().0) } else { Err(ApiError::UnknownLog { name: log.to_owned() }) }
     }
 
     fn permit(&self, actions: &[Action], log: &str) -> Result<(), ApiError> {
