@@ -3,7 +3,7 @@
 #   docker-compose -f deploy/compose.yaml up -d
 #   curl -X POST localhost:8080 -d '{"record":{"value":"TGV0J3MgR28gIzEK"}}'
 #   curl -X GET  localhost:8082 -d '{"offset":0}'
-#   docker-compose -f deploy/compose.yaml exec seedlog-1 /seedlog servers
+#   docker-compose -f deploy/compose.yaml exec seedlog-1 /seedlog cluster nodes
 #   docker-compose -f deploy/compose.yaml down       (with -v, this also deletes the records)
 #
 # seedlog has no TLS yet, and anyone who reaches a port can read and write. So the ports are published on loopback

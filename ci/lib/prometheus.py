@@ -163,7 +163,7 @@ class Test:
         cleanup.callback(self.over.set)
         self.all_ready()
         # With 1 MiB for each index, the log then takes a fifth of the disk.
-        self.command("retention", "--max-bytes", "2MiB", "--yes", "--addr", self.addr())
+        self.command("topic", "set", "default", "--max-bytes", "2MiB", "--yes", "--addr", self.addr())
         for load in (self.produce, self.consume):
             threading.Thread(target=load, daemon=True).start()
         self.prometheus = Prometheus(scratch, self.nodes, port + 9)
@@ -258,7 +258,7 @@ class Test:
 
     def causes(self) -> None:
         """Creates the cause of each alert."""
-        servers = json.loads(self.command("servers", "--output", "json", "--addr", self.addr()))
+        servers = json.loads(self.command("cluster", "nodes", "--output", "json", "--addr", self.addr()))
         leads = next(server["rpc_addr"] for server in servers if server["is_leader"])
         leader, second, third = sorted(self.nodes, key=lambda node: node.rpc != leads)
         self.one_node_has_problems(second, third)

@@ -161,9 +161,9 @@ class Soak:
             if code := node.process.wait(RECOVERY_SECONDS_MAX):
                 problem(f"{node.name} ended with exit code {code}")
         for node in self.nodes[1:]:
-            verify = [self.directory / "seedlog", "verify", node.data, "--compare", self.nodes[0].data]
+            verify = [self.directory / "seedlog", "node", "verify", node.data, "--compare", self.nodes[0].data]
             if subprocess.run(verify, check=False, stdout=subprocess.DEVNULL).returncode:
-                problem(f"seedlog verify reports damage, or different logs: {node.name} and a")
+                problem(f"seedlog node verify reports damage, or different logs: {node.name} and a")
 
     def thread(self, target, *args) -> threading.Thread:
         thread = threading.Thread(target=target, args=args, daemon=True)

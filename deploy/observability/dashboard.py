@@ -253,7 +253,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Size of the log",
             "bytes",
-            "If it only grows, set a retention: `seedlog retention`.",
+            "If it only grows, set a retention: `seedlog topic set`.",
             {NODE: "seedlog_log_bytes{NODES}"},
         ),
         (

@@ -161,7 +161,7 @@ def shrink() -> None:
     """the cluster shrinks to three pods and services under writes"""
     with writes(records):
         for number in 4, 3:
-            seedlog(FIRST, "remove", f"{NAME}-{number}")
+            seedlog(FIRST, "cluster", "remove", f"{NAME}-{number}")
         upgrade("replicaCount=3")
         run("kubectl", "delete", "pvc", f"data-{NAME}-4", f"data-{NAME}-3")
         wait_for_voters(3)

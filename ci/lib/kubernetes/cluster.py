@@ -66,7 +66,7 @@ def seedlog(pod: str, *arguments: object, stdin: str = "") -> str:
 
 
 def servers(pod: str, *arguments: str) -> list[dict]:
-    return json.loads(seedlog(pod, "servers", "--output", "json", *arguments))
+    return json.loads(seedlog(pod, "cluster", "nodes", "--output", "json", *arguments))
 
 
 def wait_for_voters(count: int) -> None:

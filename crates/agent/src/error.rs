@@ -13,7 +13,7 @@ pub enum StartError {
     Config(#[from] BadConfig),
     #[error("data directory: {0}")]
     DataDir(#[from] seedlog_log::OpenError),
-    #[error("{dir} is a backup and no data directory: `seedlog restore {dir} DIR` makes one from it")]
+    #[error("{dir} is a backup and no data directory: `seedlog backup restore {dir} DIR` makes one from it")]
     Backup { dir: PathBuf },
     #[error("cannot listen on {addr} for {what}: {error}{}", hint(error))]
     Listen { what: &'static str, addr: SocketAddr, error: io::Error },

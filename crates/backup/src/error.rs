@@ -14,7 +14,7 @@ pub enum Error {
     BadTarget { target: String, why: String },
     #[error("{target} has no backup")]
     NoBackup { target: String },
-    #[error("the first backup to {target} was interrupted: run `seedlog backup` again to complete it")]
+    #[error("the first backup to {target} was interrupted: run `seedlog backup create` again to complete it")]
     Unfinished { target: String },
     #[error("another backup to {target} is under way: wait for its end, then run this command again")]
     Busy { target: String },

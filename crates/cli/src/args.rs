@@ -4,7 +4,12 @@ use crate::logs::LogFormat;
 use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-const AFTER_HELP: &str = "\
+/// The first help fits one screen. The help of each command lists the global options.
+const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
+const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.";
+
+/// The end of the man page.
+pub const MANUAL: &str = "\
 To try it, start a node in one terminal and use it from another:
   seedlog dev                                    starts a node on loopback, with a temporary directory
   seedlog produce access.log                     appends each line as a record
@@ -14,20 +19,20 @@ To try it, start a node in one terminal and use it from another:
 
 To run it as a service:
   seedlog agent --data-dir /var/lib/seedlog --bootstrap
-  seedlog verify /var/lib/seedlog                checks the data of a stopped node
+  seedlog node verify /var/lib/seedlog                checks the data of a stopped node
 
 Results go to stdout, everything else to stderr.
 
 Exit codes:
   0  success (also if the reader of stdout closed the pipe)
-  1  failure, explained on stderr; `verify`, `scrub`: damage was found; `doctor`: findings; `status`: a problem
-  2  wrong usage; `verify`: the directory was not checked
+  1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings; `status`: a problem
+  2  wrong usage; `node verify`: the directory was not checked
   3  `produce`: some records were sent but not answered, so they may or may not be in the log
   130  Ctrl-C ended the command; `dev`, `agent` and `mirror` stop in good order and end with 0";
 
 /// A durable, replicated commit log: append records, read them in order by offset
 #[derive(Debug, Parser)]
-#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP, max_term_width = 100)]
+#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP, max_term_width = 100, help_template = TEMPLATE)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -49,24 +54,63 @@ pub struct Cli {
 pub enum Command {
     /// Run a node, or a cluster of nodes, on loopback to try seedlog
     Dev(crate::dev::Dev),
-    /// Run a node as a service, configured by flags, environment variables and a file
+    /// Run a node as a service
     Agent(Box<crate::agent::args::Agent>),
     /// Append the lines of a file or of stdin as records
     Produce(crate::produce::Produce),
     /// Print the values of records, one per line
     Consume(crate::consume::Consume),
-    /// Say whether the cluster is well, and print the state of each node
+    /// Say whether the cluster and each node are well
     Status(crate::status::Status),
-    /// Ask whether a server answers
-    Ping(crate::ping::Ping),
-    /// List the servers of the cluster: which one leads, and how far the others are behind
-    Servers(crate::servers::Servers),
-    /// Find out what is wrong with a cluster or with a node's configuration, and what to do
+    /// Find out what is wrong with a cluster or a node, and what to do
     Doctor(crate::doctor::Doctor),
-    /// Write what a bug report needs into one file
-    DebugBundle(crate::debug_bundle::DebugBundle),
-    /// Show or change what running nodes write to their logs
-    LogLevel(crate::log_level::LogLevel),
+    /// Describe, trim or fence a topic, or set its retention
+    #[command(subcommand)]
+    Topic(TopicCommand),
+    /// List and change the nodes of the cluster, and its leader
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Check one node and its data, or set its log level
+    #[command(subcommand)]
+    Node(NodeCommand),
+    /// Create, verify or restore a backup
+    #[command(subcommand)]
+    Backup(BackupCommand),
+    /// Collect what a bug report needs, or print traces
+    #[command(subcommand)]
+    Debug(DebugCommand),
+    /// Copy the log of another cluster into this one
+    Mirror(crate::mirror::Mirror),
+    /// Create and show certificates, keys and policy files
+    Certs(crate::certs::Certs),
+    /// Measure how fast a node acknowledges and returns records
+    Bench(crate::bench::args::Bench),
+    /// Answer the hooks of Metacontroller, which creates a Kubernetes service for each pod
+    #[command(hide = true)]
+    K8sHook(crate::k8s_hook::Hook),
+    /// Print a completion script for a shell
+    Completions(crate::shell::Completions),
+    /// Print a man page
+    #[command(hide = true)]
+    Man(crate::shell::Man),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum TopicCommand {
+    /// Print a topic's offsets, size and settings
+    Describe(crate::topic::Describe),
+    /// Set the maximum age and size of a topic
+    Set(crate::topic::Retention),
+    /// Delete the records before an offset
+    Trim(crate::topic::Trim),
+    /// Refuse records from producers that were replaced
+    Fence(crate::topic::Fence),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// List the servers of the cluster: which one leads, and how far the others are behind
+    Nodes(crate::servers::Servers),
     /// Remove a server from the cluster
     Remove(crate::change::Remove),
     /// Replace a voter with another server
@@ -75,40 +119,38 @@ pub enum Command {
     TransferLeader(crate::change::TransferLeader),
     /// Raise the cluster's feature level after an upgrade of all nodes
     RaiseLevel(crate::change::RaiseLevel),
-    /// Print the log's offsets, size and settings
-    Describe(crate::admin::Describe),
-    /// Delete the records before an offset
-    Trim(crate::admin::Trim),
-    /// Print or set the maximum age and size of the log
-    Retention(crate::admin::Retention),
-    /// Refuse records from producers that were replaced
-    Fence(crate::admin::Fence),
-    /// Copy the log of another cluster into this one, continuously and each record once
-    Mirror(crate::mirror::Mirror),
-    /// Copy the new records of the log to a directory or a bucket
-    Backup(crate::backup::Backup),
-    /// Check a backup
-    VerifyBackup(crate::backup::verify::VerifyBackup),
-    /// Begin a new cluster with the log of a backup
-    Restore(crate::backup::restore::Restore),
+    /// Found a new cluster from the data of the last node, after a majority was lost for good
+    Recover(crate::recover::Recover),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum NodeCommand {
+    /// Ask whether a server answers
+    Ping(crate::ping::Ping),
     /// Check the log of a running node and repair damage
     Scrub(crate::scrub::Scrub),
     /// Check the data directory of a stopped node; change nothing
     Verify(crate::verify::Verify),
-    /// Found a new cluster from the data of the last node, after a majority was lost for good
-    Recover(crate::recover::Recover),
+    /// Show or change what running nodes write to their logs
+    LogLevel(crate::log_level::LogLevel),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Copy the new records of the log to a directory or a bucket
+    Create(crate::backup::Backup),
+    /// Check a backup
+    Verify(crate::backup::verify::VerifyBackup),
+    /// Begin a new cluster with the log of a backup
+    Restore(crate::backup::restore::Restore),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum DebugCommand {
+    /// Write what a bug report needs into one file
+    Bundle(crate::debug_bundle::DebugBundle),
     /// Print the calls in the trace files of a node as trees with times
     Trace(crate::trace::Trace),
-    /// Create and show the certificates, keys and policy files of a cluster
-    Certs(crate::certs::Certs),
-    /// Measure how fast a node acknowledges and returns records
-    Bench(crate::bench::args::Bench),
-    /// Answer the hooks of Metacontroller, which creates a Kubernetes service for each pod
-    K8sHook(crate::k8s_hook::Hook),
-    /// Print a completion script for a shell
-    Completions(crate::shell::Completions),
-    /// Print a man page
-    Man(crate::shell::Man),
 }
 
 /// The command line with its help texts. clap wraps each line for the terminal, so a paragraph becomes one line.
@@ -169,8 +211,8 @@ mod tests {
     }
 
     #[test]
-    fn the_help_shows_examples_and_exit_codes() {
-        let help = command().render_help().to_string();
-        assert!(help.contains("Exit codes:") && help.contains("seedlog produce access.log"), "{help}");
+    fn the_first_help_fits_one_screen() {
+        let help = command().term_width(80).render_long_help().to_string();
+        assert!(help.lines().count() <= 24 && help.contains("seedlog dev"), "{help}");
     }
 }

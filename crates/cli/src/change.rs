@@ -1,4 +1,4 @@
-//! `seedlog remove`, `replace`, `transfer-leader` and `raise-level`: change the cluster.
+//! `seedlog cluster remove`, `replace`, `transfer-leader` and `raise-level`: change the cluster.
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::Failure;
@@ -15,10 +15,10 @@ The leader sends no more entries to a removed server. Do not remove a server tha
 the server keeps its place.
 
 Examples:
-  seedlog remove node-3
-  seedlog remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
+  seedlog cluster remove node-3
+  seedlog cluster remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
 pub struct Remove {
-    /// The server's id, or its name if no other server has the same name: see `seedlog servers`
+    /// The server's id, or its name if no other server has the same name: see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
     pub server: String,
 
@@ -36,8 +36,8 @@ refuses the change if the new voters would have no running majority.
 A machine that comes back with an empty disk and its old name replaces itself without this command.
 
 Examples:
-  seedlog replace node-3 node-4
-  seedlog replace 00c0ffee00c0ffee node-3 --addr 127.0.0.1:8410")]
+  seedlog cluster replace node-3 node-4
+  seedlog cluster replace 00c0ffee00c0ffee node-3 --addr 127.0.0.1:8410")]
 pub struct Replace {
     /// The voter that leaves: its id, or its name if no other voter has the same name
     #[arg(value_name = "OLD")]
@@ -56,8 +56,8 @@ pub struct Replace {
 --addr may name any server. The command ends when the new leader leads.
 
 Examples:
-  seedlog transfer-leader                   before the leader's machine is shut down
-  seedlog transfer-leader node-2")]
+  seedlog cluster transfer-leader                   before the leader's machine is shut down
+  seedlog cluster transfer-leader node-2")]
 pub struct TransferLeader {
     /// A voter's id, or its name if no other server has the same name [default: the voter with the longest log]
     #[arg(value_name = "ID")]
@@ -74,8 +74,8 @@ that, each node can still go back to the older version; afterwards, none can. Th
 member does not support the new level, and names this member. `seedlog status` shows the levels.
 
 Examples:
-  seedlog raise-level
-  seedlog raise-level --output json | jq .feature_level")]
+  seedlog cluster raise-level
+  seedlog cluster raise-level --output json | jq .feature_level")]
 pub struct RaiseLevel {
     #[command(flatten)]
     pub connection: Connection,
@@ -116,7 +116,7 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Result<Exi
     match leader {
         Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
         None => {
-            let text = "the leader has handed over; `seedlog servers` shows the new leader\n";
+            let text = "the leader has handed over; `seedlog cluster nodes` shows the new leader\n";
             output::change(format, &json!({ "id": null, "name": null }), text)
         }
     }

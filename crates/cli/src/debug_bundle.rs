@@ -1,4 +1,4 @@
-//! `seedlog debug-bundle`: one text file for a bug report. The user can read the file before sending it.
+//! `seedlog debug bundle`: one text file for a bug report. The user can read the file before sending it.
 
 use crate::certs::files::{self, New};
 use crate::connect::Connection;
@@ -20,8 +20,8 @@ The file has what `seedlog doctor` and `seedlog status` say, and of each node th
 newest log lines and the metrics. It has addresses and names of files, but no keys and no records.
 
 Examples:
-  seedlog debug-bundle
-  seedlog debug-bundle report.txt --addr 127.0.0.1:8410")]
+  seedlog debug bundle
+  seedlog debug bundle report.txt --addr 127.0.0.1:8410")]
 pub struct DebugBundle {
     /// The file to create [default: seedlog-debug-TIME.txt]
     #[arg(value_hint = ValueHint::FilePath)]

@@ -1,4 +1,4 @@
-//! `seedlog log-level`: shows or changes what running nodes write to their logs.
+//! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::Failure;
@@ -17,9 +17,9 @@ node stops; `seedlog agent --log` sets the levels of the next start. The levels 
 debug and trace.
 
 Examples:
-  seedlog log-level                                     shows the levels
-  seedlog log-level seedlog_raft=debug --all
-  seedlog log-level warn seedlog_gossip=info audit=warn")]
+  seedlog node log-level                                     shows the levels
+  seedlog node log-level seedlog_raft=debug --all
+  seedlog node log-level warn seedlog_gossip=info audit=warn")]
 pub struct LogLevel {
     /// MODULE=LEVEL, or LEVEL for all modules without a level of their own [default: changes nothing]
     #[arg(value_name = "MODULE=LEVEL")]

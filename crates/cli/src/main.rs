@@ -1,6 +1,5 @@
 //! The `seedlog` command. Results go to stdout, everything else to stderr.
 
-mod admin;
 mod agent;
 mod args;
 mod backup;
@@ -37,10 +36,11 @@ mod status;
 mod stopped;
 mod table;
 mod tls;
+mod topic;
 mod trace;
 mod verify;
 
-use args::{Cli, Command};
+use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, NodeCommand, TopicCommand};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use failure::Failure;
@@ -89,29 +89,31 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
         Command::Produce(args) => runtime::run(produce::run(args, cli.output)),
         Command::Consume(args) => runtime::run(consume::run(args, cli.output)),
         Command::Status(args) => runtime::run(status::run(args, cli.output)),
-        Command::Ping(args) => runtime::run(ping::run(args, cli.output)),
-        Command::Servers(args) => runtime::run(servers::run(args, cli.output)),
+        Command::Node(NodeCommand::Ping(args)) => runtime::run(ping::run(args, cli.output)),
+        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(servers::run(args, cli.output)),
         Command::Doctor(args) => runtime::run(doctor::run(args, given, cli.output)),
-        Command::DebugBundle(args) => runtime::run(debug_bundle::run(args, cli.output)),
-        Command::LogLevel(args) => runtime::run(log_level::run(args, cli.output)),
-        Command::Remove(args) => runtime::run(change::remove(args, cli.output)),
-        Command::Replace(args) => runtime::run(change::replace(args, cli.output)),
-        Command::RaiseLevel(args) => runtime::run(change::raise_level(args, cli.output)),
-        Command::TransferLeader(args) => runtime::run(change::transfer_leader(args, cli.output)),
+        Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug_bundle::run(args, cli.output)),
+        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(log_level::run(args, cli.output)),
+        Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(change::remove(args, cli.output)),
+        Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(change::replace(args, cli.output)),
+        Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(change::raise_level(args, cli.output)),
+        Command::Cluster(ClusterCommand::TransferLeader(args)) => {
+            runtime::run(change::transfer_leader(args, cli.output))
+        }
         Command::Mirror(args) => runtime::run(mirror::run(args, cli.output)),
-        Command::Trace(args) => runtime::run(trace::run(args, cli.output)),
-        Command::Backup(args) => runtime::run(backup::run(args, cli.output)),
-        Command::VerifyBackup(args) => runtime::run(backup::verify::run(args, cli.output)),
-        Command::Restore(args) => runtime::run(backup::restore::run(args, cli.output)),
-        Command::Verify(args) => runtime::run(verify::run(args, cli.output)),
-        Command::Recover(args) => runtime::run(recover::run(args, cli.output)),
-        Command::Trim(args) => runtime::run(admin::trim(args, cli.output)),
-        Command::Scrub(args) => runtime::run(scrub::run(args, cli.output)),
-        Command::Describe(args) => runtime::run(admin::describe(args, cli.output)),
-        Command::Fence(args) => runtime::run(admin::fence(args, cli.output)),
-        Command::Retention(args) => runtime::run(admin::retention(args, cli.output)),
+        Command::Debug(DebugCommand::Trace(args)) => runtime::run(trace::run(args, cli.output)),
+        Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, cli.output)),
+        Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, cli.output)),
+        Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, cli.output)),
+        Command::Node(NodeCommand::Verify(args)) => runtime::run(verify::run(args, cli.output)),
+        Command::Cluster(ClusterCommand::Recover(args)) => runtime::run(recover::run(args, cli.output)),
+        Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::trim(args, cli.output)),
+        Command::Node(NodeCommand::Scrub(args)) => runtime::run(scrub::run(args, cli.output)),
+        Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::describe(args, cli.output)),
+        Command::Topic(TopicCommand::Fence(args)) => runtime::run(topic::fence(args, cli.output)),
+        Command::Topic(TopicCommand::Set(args)) => runtime::run(topic::retention(args, cli.output)),
         Command::Completions(args) => shell::completions(args, args::command()),
-        Command::Man(args) => shell::man(args, args::command()),
+        Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, cli.output),
         Command::K8sHook(args) => runtime::run(k8s_hook::run(args)),
         Command::Bench(args) => runtime::run(bench::run(args, cli.output)),

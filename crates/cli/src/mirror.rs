@@ -66,7 +66,7 @@ pub struct Mirror {
     #[arg(long)]
     pub skip_trimmed: bool,
 
-    /// Stop when the fencing token of the destination is higher than this one (see `seedlog fence`)
+    /// Stop when the fencing token of the destination is higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N")]
     pub fencing_token: Option<u64>,
 }
@@ -109,7 +109,7 @@ fn failed(error: MirrorError) -> Failure {
         MirrorError::Trimmed { .. } => "; see --skip-trimmed, and --start-at for a first start",
         MirrorError::MirroredBack { .. } => "; see --start-at",
         MirrorError::PositionLost { .. } => "; see --resume-at",
-        MirrorError::Refused { .. } => "; see `seedlog describe` for its limits, and --fencing-token",
+        MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits, and --fencing-token",
         _ => "",
     };
     Failure::new(format!("{error}{hint}"))

@@ -49,7 +49,7 @@ pub async fn run(
     };
     seedlog_runtime::select! {
         left = stopped => left.map_err(|error| {
-            let what = "the node has stopped, and may still be a member of its cluster (see `seedlog remove`)";
+            let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
             Failure::new(format!("{what}: {error}"))
         })?,
         () = signals.next() => tell("WARN", "stopped at once: acknowledged records are safe, others may be lost"),

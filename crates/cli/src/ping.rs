@@ -1,4 +1,4 @@
-//! `seedlog ping`: whether a server answers, whatever the rest of the cluster does.
+//! `seedlog node ping`: whether a server answers, whatever the rest of the cluster does.
 
 use crate::connect::{self, Connection};
 use crate::failure::Failure;
@@ -14,8 +14,8 @@ The exit code is 0 if a server at --addr answers, and 1 if none does. The contai
 health check. `seedlog status` looks at the whole cluster.
 
 Examples:
-  seedlog ping
-  seedlog ping --addr 10.0.0.1:8400")]
+  seedlog node ping
+  seedlog node ping --addr 10.0.0.1:8400")]
 pub struct Ping {
     #[command(flatten)]
     pub connection: Connection,

@@ -1,4 +1,4 @@
-//! `seedlog scrub`: lets a running node check its whole log and repair the damage.
+//! `seedlog node scrub`: lets a running node check its whole log and repair the damage.
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::{DAMAGED, Failure};
@@ -19,8 +19,8 @@ its peers. The server stays in service meanwhile. Nodes also do this by themselv
 Exit code 1: some data is damaged, and no other server has it.
 
 Examples:
-  seedlog scrub --addr 127.0.0.1:8410
-  seedlog scrub --output json | jq .damaged_segments")]
+  seedlog node scrub --addr 127.0.0.1:8410
+  seedlog node scrub --output json | jq .damaged_segments")]
 pub struct Scrub {
     #[command(flatten)]
     pub connection: Connection,

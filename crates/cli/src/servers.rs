@@ -1,4 +1,4 @@
-//! `seedlog servers`: the members of the cluster, which of them leads, and how far the others are behind.
+//! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
 use crate::connect::Connection;
 use crate::failure::Failure;
@@ -16,8 +16,8 @@ LAG is the number of entries of the leader's log that a server does not have yet
 name, rpc_addr, is_leader, role, matched_index and lag; null stands for an unknown value.
 
 Examples:
-  seedlog servers
-  seedlog servers --output json | jq -r '.[] | select(.is_leader).rpc_addr'")]
+  seedlog cluster nodes
+  seedlog cluster nodes --output json | jq -r '.[] | select(.is_leader).rpc_addr'")]
 pub struct Servers {
     #[command(flatten)]
     pub connection: Connection,

@@ -22,7 +22,7 @@ const NODES_ANSWER_WITHIN: Duration = Duration::from_millis(2300);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The first line says whether the cluster is well: one node leads, and all members answer and are ready. The exit
-code is 0 if it is, and 1 if it is not. `seedlog ping` asks only whether one server answers. If this machine
+code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether one server answers. If this machine
 reaches only the server at --addr, as through a forwarded port, the command cannot tell whether the other
 members are ready; the exit code is then 0 if gossip hears them.
 
@@ -30,12 +30,12 @@ ROLE       leader, voter, learner (receives the log, does not vote yet), or non-
            cluster knows by gossip only, for example because the node was removed
 OFFSETS    the records that the node has: first offset..next offset
 LAG        entries of the leader's log that the node does not have yet, as far as the leader knows
-LEVEL      the cluster's feature level, and the newest one that the node supports: see `seedlog raise-level`
+LEVEL      the cluster's feature level, and the newest one that the node supports: see `seedlog cluster raise-level`
 FREE       free space on the node's disk
 STATE      whether the node has answered this command and is ready; for a node with a problem also what gossip
            reports
 
-`seedlog servers` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
+`seedlog cluster nodes` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
 list `members`, which has more values; null stands for an unknown value.
 
 Examples:

@@ -1,4 +1,4 @@
-//! `seedlog verify DIR`: checks every byte of a stopped node's data directory and changes nothing.
+//! `seedlog node verify DIR`: checks every byte of a stopped node's data directory and changes nothing.
 
 use crate::failure::{DAMAGED, Failure};
 use crate::output::{self, Output};
@@ -18,8 +18,8 @@ use std::sync::Arc;
 Exit codes: 0 no damage, 1 damage was found, 2 not checked: DIR is no data directory, or a node uses it.
 
 Examples:
-  seedlog verify /var/lib/seedlog
-  seedlog verify ./copy --output json | jq .damage")]
+  seedlog node verify /var/lib/seedlog
+  seedlog node verify ./copy --output json | jq .damage")]
 pub struct Verify {
     /// The data directory of a node that is not running
     pub dir: PathBuf,

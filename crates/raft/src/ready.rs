@@ -54,7 +54,7 @@ impl fmt::Display for Unready {
             Unready::Removed { node_id } => write!(
                 f,
                 "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-                 start it again. To come back with its records, run `seedlog replace OLD {node_id:016x}`, where OLD is \
+                 start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, where OLD is \
                  the voter that leaves"
             ),
             Unready::NoMajority { voters, missing } => {

@@ -70,11 +70,11 @@ fn findings(node: &Monitor) -> Vec<Finding> {
         add(node.status().members.len() > 1, "SLOW_DISK", Certainty::Likely, what, &advice);
     }
     let damaged = "a segment of the log is damaged, and no peer has sent its entries yet";
-    let advice = "check that the other nodes run; `seedlog scrub` names the damage";
+    let advice = "check that the other nodes run; `seedlog node scrub` names the damage";
     add(node.damaged_since().is_some(), "DAMAGED", Certainty::Certain, damaged.to_owned(), advice);
     let abandoned = node.live_repairs().abandoned;
     let lost = format!("{abandoned} repairs of the log were abandoned, because no node has the entries");
-    let advice = "`seedlog scrub` names the damage; restore the file from a backup, and check the disk";
+    let advice = "`seedlog node scrub` names the damage; restore the file from a backup, and check the disk";
     add(abandoned > 0, "ENTRIES_LOST", Certainty::Certain, lost, advice);
     let tail = "the end of the log is lost, and the node does not vote until it has the entries again";
     let advice = "keep the other nodes running, and check this node's disk";

@@ -85,7 +85,7 @@ async fn a_damaged_log_is_refused_with_file_position_and_offsets() {
     let refused = refusal(config(), &disk).await;
     assert!(refused.contains("damaged log") && refused.contains("at byte"), "{refused}");
     assert!(refused.contains(&store.display().to_string()) && refused.contains("record offsets"), "{refused}");
-    assert!(refused.contains("seedlog verify"), "{refused}");
+    assert!(refused.contains("seedlog node verify"), "{refused}");
 }
 
 #[tokio::test]

@@ -224,7 +224,7 @@ pub struct Flags {
           help_heading = "Traces")]
     pub trace_slow_ms: String,
 
-    /// Write the metrics and the traces of all calls to files in this directory; `seedlog trace` prints the traces
+    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the traces
     #[arg(long, env = "SEEDLOG_DEBUG_DIR", value_name = "DIR", value_hint = ValueHint::DirPath,
           help_heading = "Traces")]
     pub debug_dir: Option<String>,

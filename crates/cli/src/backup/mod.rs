@@ -1,4 +1,4 @@
-//! `seedlog backup`, `seedlog verify-backup` and `seedlog restore`.
+//! `seedlog backup create`, `seedlog backup verify` and `seedlog backup restore`.
 
 pub mod restore;
 pub mod verify;
@@ -25,8 +25,8 @@ For a bucket, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and f
 AWS_ENDPOINT. docs/backup.md has more.
 
 Examples:
-  seedlog backup /mnt/backup/seedlog --addr 10.0.0.2:8400
-  seedlog backup s3://my-bucket/seedlog --output json | jq .next_offset")]
+  seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
+  seedlog backup create s3://my-bucket/seedlog --output json | jq .next_offset")]
 pub struct Backup {
     /// A directory, or a folder of an S3-compatible bucket: s3://BUCKET/FOLDER
     pub target: String,

@@ -24,10 +24,10 @@ join it. Nodes of the old cluster cannot join.
 which the log ended at that time. An offset inside a batch is refused.
 
 Examples:
-  seedlog restore /mnt/backup/seedlog /var/lib/seedlog
-  seedlog restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
+  seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
+  seedlog backup restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
 pub struct Restore {
-    /// The target of `seedlog backup`
+    /// The target of `seedlog backup create`
     pub target: String,
 
     /// The new data directory; it must be missing or empty

@@ -12,10 +12,10 @@ use std::process::ExitCode;
 The command reads the last finished backup and checks every byte. The first damage is an error that names the file.
 
 Examples:
-  seedlog verify-backup /mnt/backup/seedlog
-  seedlog verify-backup s3://my-bucket/seedlog --output json | jq .taken_ms")]
+  seedlog backup verify /mnt/backup/seedlog
+  seedlog backup verify s3://my-bucket/seedlog --output json | jq .taken_ms")]
 pub struct VerifyBackup {
-    /// The target of `seedlog backup`
+    /// The target of `seedlog backup create`
     pub target: String,
 }
 

@@ -269,8 +269,8 @@ impl Cluster<'_> {
              export {ADDR}={}\n  \
              seq 1 100000 | seedlog produce\n  \
              seedlog consume --follow\n  \
-             seedlog servers\n  \
-             kill -9 {}; sleep 3; seedlog servers\n\nCtrl-C stops all nodes\n\n",
+             seedlog cluster nodes\n  \
+             kill -9 {}; sleep 3; seedlog cluster nodes\n\nCtrl-C stops all nodes\n\n",
             dir.path().display(),
             if dir.is_temporary() { " (removed at exit; keep it with --keep or --data-dir DIR)" } else { "" },
             curl_lines(at(first), at(last), self.secured),

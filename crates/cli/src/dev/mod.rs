@@ -50,7 +50,7 @@ Examples:
   seedlog dev --data-dir ./data               keeps the data
   seedlog dev --nodes 3                       a cluster: gRPC 8400, 8410, 8420; HTTP 8080, 8081, 8082
   seedlog dev --nodes 3 --tls                 the same with TLS, access control and encrypted gossip
-  seedlog dev --debug-dir debug               writes metrics and traces to files, see `seedlog trace`
+  seedlog dev --debug-dir debug               writes metrics and traces to files, see `seedlog debug trace`
   seedlog dev --rpc-port 0 --http-addr 127.0.0.1:0 --output json     on free ports")]
 pub struct Dev {
     /// The data directory [default: a temporary directory, deleted at the end]

@@ -169,7 +169,7 @@ fn silent(member: &Member) -> Option<Located> {
             Certainty::Certain,
             format!("the node does not answer at {addr}"),
             "start the node; if it does not start, run `seedlog doctor --config-file FILE` on its machine; if it never \
-             comes back, run `seedlog remove` or `seedlog replace`",
+             comes back, run `seedlog cluster remove` or `seedlog cluster replace`",
         ),
     };
     Some(Located { node: Some(member.shown()), finding })

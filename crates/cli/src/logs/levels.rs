@@ -1,4 +1,4 @@
-//! Which lines the log has. `--log` sets it at the start, and `seedlog log-level` changes it.
+//! Which lines the log has. `--log` sets it at the start, and `seedlog node log-level` changes it.
 
 use super::Logs;
 use tracing::Level;

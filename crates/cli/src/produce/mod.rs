@@ -58,7 +58,7 @@ Examples:
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
   seedlog produce --producer-id import-1 events        a second run appends nothing
-  end=$(seedlog describe --output json | jq .next_offset)
+  end=$(seedlog topic describe default --output json | jq .next_offset)
   seedlog produce --producer-id import-2 --known-end $end events
   seedlog produce --expect-offset 0 genesis            only into an empty log")]
 pub struct Produce {
@@ -112,7 +112,7 @@ pub struct Produce {
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub expect_offset: Option<u64>,
 
-    /// Append only while the log's fencing token is not higher than this one (see `seedlog fence`)
+    /// Append only while the log's fencing token is not higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub fencing_token: Option<u64>,
 

@@ -1,4 +1,4 @@
-//! `seedlog recover`: founds a new cluster from the data of the last node, after a majority was lost for good.
+//! `seedlog cluster recover`: founds a new cluster from the data of the last node, after a majority was lost for good.
 
 mod survivor;
 
@@ -25,10 +25,10 @@ ones these can be, and asks. It copies the data to NEW_DIR and changes nothing i
 cluster has a new id, so that nodes of the old cluster cannot join it.
 
 If several nodes are left, recover from the newest log, and only from this one. Compare them with
-`seedlog verify DIR --compare OTHER_DIR`.
+`seedlog node verify DIR --compare OTHER_DIR`.
 
 Examples:
-  seedlog recover --from /var/lib/seedlog /var/lib/seedlog.new
+  seedlog cluster recover --from /var/lib/seedlog /var/lib/seedlog.new
   mv /var/lib/seedlog /var/lib/seedlog.old
   mv /var/lib/seedlog.new /var/lib/seedlog")]
 pub struct Recover {

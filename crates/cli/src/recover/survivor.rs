@@ -27,7 +27,7 @@ impl Survivor {
             let files = report.damaged_files.iter().map(|(file, what)| format!("{}: {what}", file.display()));
             let first = damage.chain(files).next().unwrap_or_else(|| "it has no log".to_owned());
             return Err(refused(format!(
-                "{first}; `seedlog verify` lists all damage; recover from another node or from a backup"
+                "{first}; `seedlog node verify` lists all damage; recover from another node or from a backup"
             )));
         };
         let identity = DataDir::read_identity(&**disk, dir).map_err(|error| refused(error.to_string()))?;

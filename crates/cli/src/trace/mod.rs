@@ -1,4 +1,4 @@
-//! `seedlog trace FILE`: prints the calls in the files of `--debug-dir` as trees.
+//! `seedlog debug trace FILE`: prints the calls in the files of `--debug-dir` as trees.
 
 mod calls;
 mod tree;
@@ -25,9 +25,9 @@ START is the time since the call began, in milliseconds. Each node uses its own 
 nodes may be shifted against each other.
 
 Examples:
-  seedlog trace debug/traces-*.log                     the five slowest calls
-  seedlog trace debug/traces-*.log --id 4bf92f35       the call whose trace id begins like this
-  seedlog trace debug/traces-1.log -n 100 --output json")]
+  seedlog debug trace debug/traces-*.log                     the five slowest calls
+  seedlog debug trace debug/traces-*.log --id 4bf92f35       the call whose trace id begins like this
+  seedlog debug trace debug/traces-1.log -n 100 --output json")]
 pub struct Trace {
     /// Files with traces
     #[arg(required = true, value_hint = ValueHint::FilePath)]

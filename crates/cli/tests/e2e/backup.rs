@@ -1,4 +1,4 @@
-//! `seedlog backup`, `seedlog verify-backup` and `seedlog restore`.
+//! `seedlog backup create`, `seedlog backup verify` and `seedlog backup restore`.
 
 use crate::cluster::{Cluster, free_ports, within};
 use crate::node::{Node, SOON, must, run, seedlog, text};
@@ -24,11 +24,11 @@ impl Scratch {
 }
 
 fn backup(target: &str, rpc: &str) -> Value {
-    serde_json::from_slice(&must(&["backup", target, "--addr", rpc, "--output", "json"], b"")).unwrap()
+    serde_json::from_slice(&must(&["backup", "create", target, "--addr", rpc, "--output", "json"], b"")).unwrap()
 }
 
 fn verify(target: &str) -> Value {
-    serde_json::from_slice(&must(&["verify-backup", target, "--output", "json"], b"")).unwrap()
+    serde_json::from_slice(&must(&["backup", "verify", target, "--output", "json"], b"")).unwrap()
 }
 
 /// The command must fail. Returns its stderr.
@@ -50,7 +50,7 @@ fn start(data_dir: &str) -> Node {
 
 /// The first offset and the next one; `None` while the server has no leader.
 fn offsets_now(rpc: &str) -> Option<(u64, u64)> {
-    let described = run(&["describe", "--addr", rpc, "--output", "json"], b"").stdout;
+    let described = run(&["topic", "describe", "default", "--addr", rpc, "--output", "json"], b"").stdout;
     let described: Value = serde_json::from_slice(&described).ok()?;
     Some((described["first_offset"].as_u64()?, described["next_offset"].as_u64()?))
 }
@@ -106,7 +106,7 @@ fn a_backup_of_a_follower_under_load_has_what_was_acknowledged_byte_for_byte() {
     assert_eq!(verify(&target)["records"], json!([{ "first_offset": 0, "next_offset": next(&second) }]));
 
     let data_dir = scratch.path("data");
-    must(&["restore", &target, &data_dir], b"");
+    must(&["backup", "restore", &target, &data_dir], b"");
     let restored = start(&data_dir);
     let count = next(&second).to_string();
     let original = text(&must(&["consume", "--addr", &rpc(0), "--output", "json", "-n", &count], b""));
@@ -134,7 +134,7 @@ fn damage_is_refused_and_the_error_names_the_file() {
         flipped[sound.len() * 2 / 3] ^= 4;
         for damaged in [&sound[..sound.len() - 1], &flipped, b""] {
             fs::write(&file, damaged).unwrap();
-            for args in [&["verify-backup", &target][..], &["restore", &target, &scratch.path("never")]] {
+            for args in [&["backup", "verify", &target][..], &["backup", "restore", &target, &scratch.path("never")]] {
                 let stderr = refused(args);
                 assert!(stderr.contains(&format!("{} is damaged", file.display())), "{stderr}");
             }
@@ -144,7 +144,7 @@ fn damage_is_refused_and_the_error_names_the_file() {
     }
     assert_eq!(verify(&target)["chunks"], 2);
     fs::remove_file(&chunks(&target)[0].0).unwrap();
-    assert!(refused(&["verify-backup", &target]).contains("chunk is missing"));
+    assert!(refused(&["backup", "verify", &target]).contains("chunk is missing"));
 }
 
 #[test]
@@ -154,7 +154,8 @@ fn an_interrupted_backup_is_no_backup_until_it_is_continued() {
     must(&["produce", "--addr", &node.rpc], &line.repeat(110));
     // The command can end before it is killed.
     let interrupted = (0..20).map(|number| scratch.path(&number.to_string())).find(|target| {
-        let mut child = seedlog(&["backup", target, "--addr", &node.rpc]).stdout(Stdio::null()).spawn().unwrap();
+        let mut child =
+            seedlog(&["backup", "create", target, "--addr", &node.rpc]).stdout(Stdio::null()).spawn().unwrap();
         while !Path::new(target).join("manifest").exists() {
             std::thread::yield_now();
         }
@@ -162,8 +163,8 @@ fn an_interrupted_backup_is_no_backup_until_it_is_continued() {
         !child.wait().unwrap().success()
     });
     let target = interrupted.expect("one of twenty backups is killed in time");
-    for args in [&["verify-backup", &target][..], &["restore", &target, &scratch.path("never")]] {
-        assert!(refused(args).contains("was interrupted: run `seedlog backup` again"));
+    for args in [&["backup", "verify", &target][..], &["backup", "restore", &target, &scratch.path("never")]] {
+        assert!(refused(args).contains("was interrupted: run `seedlog backup create` again"));
     }
     let before = chunks(&target);
     assert!(!before.is_empty());
@@ -182,13 +183,13 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     let node = Node::agent(&["--data-dir", &scratch.path("node"), "--bootstrap", "--segment-bytes-max", "1MiB"], &[]);
     let [empty, trimmed, restored] = ["empty", "trimmed", "restored"].map(|name| scratch.path(name));
     assert_eq!(backup(&empty, &node.rpc)["next_offset"], 0);
-    must(&["restore", &empty, &restored], b"");
+    must(&["backup", "restore", &empty, &restored], b"");
     assert_eq!(offsets(&start(&restored).rpc), (0, 0));
 
     let line = [vec![b'x'; 100_000], b"\n".to_vec()].concat();
     must(&["produce", "--addr", &node.rpc], &line.repeat(40));
-    must(&["fence", "7", "--addr", &node.rpc], b"");
-    must(&["trim", "30", "--yes", "--addr", &node.rpc], b"");
+    must(&["topic", "fence", "default", "7", "--addr", &node.rpc], b"");
+    must(&["topic", "trim", "default", "30", "--yes", "--addr", &node.rpc], b"");
     // The log no longer has what follows the first backup.
     let missed = backup(&empty, &node.rpc);
     let first_kept = missed["missed"]["next_offset"].as_u64().unwrap();
@@ -197,11 +198,11 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
 
     let first = backup(&trimmed, &node.rpc);
     assert_eq!((&first["next_offset"], &first["new_records"]), (&json!(40), &json!(40 - first_kept)));
-    let in_the_gap = refused(&["restore", &empty, &scratch.path("never"), "--until-offset", "1"]);
+    let in_the_gap = refused(&["backup", "restore", &empty, &scratch.path("never"), "--until-offset", "1"]);
     assert!(in_the_gap.contains(&format!("it lacks the records 0..{first_kept}")), "{in_the_gap}");
     for target in [&empty, &trimmed] {
         fs::remove_dir_all(&restored).unwrap();
-        must(&["restore", target, &restored], b"");
+        must(&["backup", "restore", target, &restored], b"");
         let copy = start(&restored);
         assert_eq!(offsets(&copy.rpc), (30, 40));
         assert!(records(&copy.rpc) == records(&node.rpc), "the restored log has other records");
@@ -222,7 +223,7 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     produce(json!({ "records": [record, record, record] }));
     backup(&target, &node.rpc);
     produce(json!({ "records": [record, record, record] }));
-    must(&["trim", "2", "--yes", "--addr", &node.rpc], b"");
+    must(&["topic", "trim", "default", "2", "--yes", "--addr", &node.rpc], b"");
     backup(&target, &node.rpc);
     let times: Vec<i64> = records(&node.rpc)
         .lines()
@@ -232,7 +233,7 @@ fn a_restore_ends_before_an_offset_or_a_time() {
 
     let restored = |flag: &str, value: &str, name: &str| {
         let data_dir = scratch.path(name);
-        must(&["restore", &target, &data_dir, flag, value], b"");
+        must(&["backup", "restore", &target, &data_dir, flag, value], b"");
         offsets(&start(&data_dir).rpc)
     };
     fs::create_dir_all(scratch.path("all/lost+found")).unwrap();
@@ -241,11 +242,11 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     for (until, why) in
         [("--until-offset=5", "the records 3..6 are one batch"), ("--until-time=@1", "would have no records")]
     {
-        let stderr = refused(&["restore", &target, &scratch.path("never"), until]);
+        let stderr = refused(&["backup", "restore", &target, &scratch.path("never"), until]);
         assert!(stderr.contains(why) && !Path::new(&scratch.path("never")).exists(), "{stderr}");
     }
     assert_eq!(restored("--until-time", &second, "before"), (0, 3));
-    let beyond = refused(&["restore", &target, &scratch.path("never"), "--until-offset", "7"]);
+    let beyond = refused(&["backup", "restore", &target, &scratch.path("never"), "--until-offset", "7"]);
     assert!(beyond.contains("it ends at offset 6"), "{beyond}");
 }
 
@@ -256,20 +257,20 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     backup(&target, &node.rpc);
     let lock = fs::File::options().write(true).open(Path::new(&target).join("lock")).unwrap();
     lock.lock().unwrap();
-    let busy = refused(&["backup", &target, "--addr", &node.rpc]);
+    let busy = refused(&["backup", "create", &target, "--addr", &node.rpc]);
     assert!(busy.contains("another backup") && busy.contains(&target), "{busy}");
     drop(lock);
-    let foreign = refused(&["backup", &target, "--addr", &other.rpc]);
+    let foreign = refused(&["backup", "create", &target, "--addr", &other.rpc]);
     assert!(foreign.contains("use another target"), "{foreign}");
     backup(&target, &node.rpc);
 
-    let taken = refused(&["restore", &target, node.data_dir.to_str().unwrap()]);
+    let taken = refused(&["backup", "restore", &target, node.data_dir.to_str().unwrap()]);
     assert!(taken.contains(node.data_dir.to_str().unwrap()), "{taken}");
     fs::create_dir(scratch.path("full")).unwrap();
     fs::write(scratch.path("full/letter"), "").unwrap();
-    let full = refused(&["restore", &target, &scratch.path("full")]);
+    let full = refused(&["backup", "restore", &target, &scratch.path("full")]);
     assert!(full.contains("is not empty"), "{full}");
-    let nothing = refused(&["restore", &scratch.path("nothing"), &scratch.path("never")]);
+    let nothing = refused(&["backup", "restore", &scratch.path("nothing"), &scratch.path("never")]);
     assert!(nothing.contains("has no backup"), "{nothing}");
     assert!(!Path::new(&scratch.path("never")).exists());
 }
@@ -280,13 +281,13 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
 fn a_bucket_is_a_target_as_a_directory_is() {
     let (node, other, scratch) = (Node::start_with(&[]), Node::start_with(&[]), Scratch::new());
     let target = "s3://backups/a/folder";
-    assert!(refused(&["verify-backup", target]).contains("s3://backups/a/folder has no backup"));
+    assert!(refused(&["backup", "verify", target]).contains("s3://backups/a/folder has no backup"));
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
     assert_eq!(backup(target, &node.rpc)["new_records"], 2);
     must(&["produce", "--addr", &node.rpc], b"c\n");
     // Of two backups at the same time, one may be refused.
     let both = [0, 1].map(|_| {
-        let mut command = seedlog(&["backup", target, "--addr", &node.rpc]);
+        let mut command = seedlog(&["backup", "create", target, "--addr", &node.rpc]);
         command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
     });
     let both = both.map(|child| child.wait_with_output().unwrap());
@@ -295,10 +296,10 @@ fn a_bucket_is_a_target_as_a_directory_is() {
         assert!(text(&one.stderr).contains("another backup"), "{}", text(&one.stderr));
     }
     assert_eq!(verify(target)["records"], json!([{ "first_offset": 0, "next_offset": 3 }]));
-    assert!(refused(&["backup", target, "--addr", &other.rpc]).contains("use another target"));
+    assert!(refused(&["backup", "create", target, "--addr", &other.rpc]).contains("use another target"));
 
     let data_dir = scratch.path("data");
-    must(&["restore", target, &data_dir], b"");
+    must(&["backup", "restore", target, &data_dir], b"");
     assert_eq!(records(&start(&data_dir).rpc), records(&node.rpc));
 
     let manifest = format!("{}/backups/a/folder/manifest", std::env::var("AWS_ENDPOINT").unwrap());
@@ -306,7 +307,7 @@ fn a_bucket_is_a_target_as_a_directory_is() {
     let put =
         Command::new("curl").args(signed).args(["-sSf", "-X", "PUT", "-d", "damage", &manifest]).status().unwrap();
     assert!(put.success());
-    let damaged = refused(&["verify-backup", target]);
+    let damaged = refused(&["backup", "verify", target]);
     assert!(damaged.contains("s3://backups/a/folder/manifest is damaged"), "{damaged}");
 }
 
@@ -316,7 +317,7 @@ fn other_nodes_join_the_restored_one() {
     let target = scratch.path("backup");
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
     backup(&target, &node.rpc);
-    must(&["restore", &target, &scratch.path("first"), "--node-name", "first"], b"");
+    must(&["backup", "restore", &target, &scratch.path("first"), "--node-name", "first"], b"");
     let gossip = format!("127.0.0.1:{}", free_ports().0 + 1);
     let start = |name: &str, bind_addr: &str| {
         let args = ["--data-dir", &scratch.path(name), "--node-name", name, "--start-join-addrs", &gossip];
@@ -326,7 +327,7 @@ fn other_nodes_join_the_restored_one() {
     // The second node sends it to the first one, which leads.
     must(&["produce", "--addr", &second.rpc], b"c\n");
     assert_eq!(text(&must(&["consume", "--addr", &second.rpc], b"")), "a\nb\nc\n");
-    let servers = text(&must(&["servers", "--addr", &second.rpc], b""));
+    let servers = text(&must(&["cluster", "nodes", "--addr", &second.rpc], b""));
     assert!(servers.contains("first") && servers.contains("second") && servers.contains(&first.rpc), "{servers}");
 }
 
@@ -334,7 +335,8 @@ fn other_nodes_join_the_restored_one() {
 fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
     let (node, scratch) = (Node::start_with(&[]), Scratch::new());
     for target in ["user@host:/x", "s3:/b", "-"] {
-        let output = seedlog(&["backup", target, "--addr", &node.rpc]).current_dir(&scratch.0).output().unwrap();
+        let output =
+            seedlog(&["backup", "create", target, "--addr", &node.rpc]).current_dir(&scratch.0).output().unwrap();
         assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 0), "{output:?}");
     }
     let target = scratch.path("backup");
@@ -352,7 +354,7 @@ fn a_backup_without_a_leader_fails_and_is_not_fresh_but_keeps_what_it_got() {
     must(&["produce", "--addr", rpc], b"a\n");
     assert_eq!(offsets(rpc), (0, 1));
     (1..3).for_each(|number| crate::cluster::signal("-KILL", &cluster.pid(number)));
-    assert!(refused(&["backup", &target, "--addr", rpc]).contains("may lack acknowledged records"));
+    assert!(refused(&["backup", "create", &target, "--addr", rpc]).contains("may lack acknowledged records"));
     let after = verify(&target);
     assert_eq!((&after["taken_ms"], &after["records"][0]["next_offset"]), (&json!(before), &json!(1)));
 }

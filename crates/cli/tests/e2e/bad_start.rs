@@ -100,7 +100,7 @@ fn files_of_another_node_are_not_taken_for_this_ones() {
         refused(&data, &[], &[&wanted, ", but this directory belongs to node ", "restore the file of this node"]);
     }
     let data = dir.path().join("own-2");
-    let verify = run(&["verify", data.to_str().unwrap()], b"");
+    let verify = run(&["node", "verify", data.to_str().unwrap()], b"");
     assert_eq!(verify.status.code(), Some(1), "{}", text(&verify.stdout));
     assert!(text(&verify.stdout).contains("it belongs to another node"), "{}", text(&verify.stdout));
     // The complete directory belongs to one node and may be moved.
@@ -121,7 +121,7 @@ fn a_flipped_bit_in_a_state_file_does_not_stop_a_single_node() {
         let mut damaged = sound.clone();
         damaged[position] ^= 1;
         std::fs::write(&state, &damaged).unwrap();
-        let verify = run(&["verify", data.to_str().unwrap()], b"");
+        let verify = run(&["node", "verify", data.to_str().unwrap()], b"");
         assert_eq!(verify.status.code(), Some(1), "{}", text(&verify.stdout));
         assert!(text(&verify.stdout).contains(state.to_str().unwrap()), "{}", text(&verify.stdout));
         let mut node = Node::agent(&["--data-dir", data.to_str().unwrap()], &[]);

@@ -73,10 +73,13 @@ impl Cluster {
         self.node(number)["pid"].to_string()
     }
 
-    /// The output of `seedlog servers` at this node.
+    /// The output of `seedlog cluster nodes` at this node.
     fn servers(&self, number: usize) -> Vec<Value> {
-        serde_json::from_slice(&must(&["servers", "--output", "json", "--addr", self.text(number, "rpc_addr")], b""))
-            .unwrap()
+        serde_json::from_slice(&must(
+            &["cluster", "nodes", "--output", "json", "--addr", self.text(number, "rpc_addr")],
+            b"",
+        ))
+        .unwrap()
     }
 
     /// The names of the leaders, according to this node.
@@ -190,7 +193,7 @@ fn three_nodes_are_one_log_and_writes_go_on_when_the_leader_is_killed() {
     assert!(successors.len() == 1 && successors[0] != leader, "{successors:?} after {leader}");
 
     // The health check of the container image succeeds while another node is down.
-    must(&["ping", "--addr", cluster.text(one, "rpc_addr")], b"");
+    must(&["node", "ping", "--addr", cluster.text(one, "rpc_addr")], b"");
     let status = run(&["status", "--addr", cluster.text(one, "rpc_addr")], b"");
     assert_eq!(status.status.code(), Some(1));
     let status = text(&status.stdout);
@@ -204,7 +207,7 @@ fn three_nodes_are_one_log_and_writes_go_on_when_the_leader_is_killed() {
     let now = cluster.number(&successors[0]);
     let next = if now == one { other } else { one };
     let name = cluster.text(next, "name").to_owned();
-    let handed = text(&must(&["transfer-leader", &name, "--addr", cluster.text(next, "rpc_addr")], b""));
+    let handed = text(&must(&["cluster", "transfer-leader", &name, "--addr", cluster.text(next, "rpc_addr")], b""));
     assert!(handed.ends_with(&format!(" ({name}) leads\n")), "{handed}");
     within(SOON, || (cluster.leaders(now) == [name.as_str()]).then_some(()));
 
@@ -239,11 +242,11 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
     assert_eq!((cluster.consume(2, 0), ids(&cluster)), ("YQ==".to_owned(), before));
     let gone = cluster.number(&cluster.leaders(0)[0]);
     let (one, other) = ((gone + 1) % 3, (gone + 2) % 3);
-    must(&["remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    must(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
     let offset = within(SOON, || cluster.produce(one, "Yg=="));
     assert_eq!(cluster.consume(other, offset), "Yg==");
     within(SOON, || (cluster.servers(one).len() == 2 && cluster.leaders(one).len() == 1).then_some(()));
-    let again = run(&["remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    let again = run(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
     assert_eq!(again.status.code(), Some(1));
     assert!(text(&again.stderr).contains("no server has the id or the name"), "{}", text(&again.stderr));
 
@@ -261,11 +264,11 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
         (["node-9", gone_name], "no server has the id or the name \"node-9\""),
         ([one_name, "00000000000000ff"], "there is no server 00000000000000ff in this cluster"),
     ] {
-        let refused = run(&[&["replace"], &args[..], &addr[..]].concat(), b"");
+        let refused = run(&[&["cluster", "replace"], &args[..], &addr[..]].concat(), b"");
         assert_eq!(refused.status.code(), Some(1), "{args:?}");
         assert!(text(&refused.stderr).contains(wanted), "{args:?}: {}", text(&refused.stderr));
     }
-    let replaced = text(&must(&[&["replace", other_name, gone_name], &addr[..]].concat(), b""));
+    let replaced = text(&must(&[&["cluster", "replace", other_name, gone_name], &addr[..]].concat(), b""));
     assert!(replaced.contains(&format!("({gone_name}) replaces ")), "{replaced}");
     within(SOON, || {
         (member(other_name)["role"] == "non-member" && member(gone_name)["role"] != "non-member").then_some(())
@@ -330,7 +333,7 @@ fn commands_that_know_several_addresses_go_on_when_the_leader_is_killed_and_give
         input.write_all(after.concat().as_bytes()).unwrap();
     });
     let there = || {
-        let described = must(&[&["describe", "--output", "json"], &addr[..]].concat(), b"");
+        let described = must(&[&["topic", "describe", "default", "--output", "json"], &addr[..]].concat(), b"");
         serde_json::from_slice::<Value>(&described).unwrap()["next_offset"].as_u64().unwrap()
     };
     within(SOON, || (there() > LINES as u64 / 10).then_some(()));
@@ -348,7 +351,7 @@ fn commands_that_know_several_addresses_go_on_when_the_leader_is_killed_and_give
     let followed = follower.wait_with_output().unwrap();
     assert_eq!(followed.status.code(), Some(0), "{}", text(&followed.stderr));
     assert!(followed.stdout == lines.concat().as_bytes(), "{} bytes of others were followed", followed.stdout.len());
-    let listed = text(&must(&[&["servers"], &addr[..]].concat(), b""));
+    let listed = text(&must(&[&["cluster", "nodes"], &addr[..]].concat(), b""));
     assert!(listed.contains(" leader "), "{listed}");
 
     let next = cluster.number(&cluster.leaders((leader + 1) % 3)[0]);

@@ -113,12 +113,15 @@ fn commands_change_only_the_settings_that_they_name() {
     let node = Node::start_with(&[]);
     let addr = ["--addr", node.rpc.as_str()];
     let set = |args: &[&str]| text(&must(&[args, &addr].concat(), b""));
-    assert_eq!(set(&["retention", "--max-age", "7d"]), "retention: at most 7d old\n");
-    assert_eq!(set(&["retention", "--max-bytes", "10G"]), "retention: at most 7d old, at most 10GB in total\n");
-    assert_eq!(set(&["retention", "--max-age", "none"]), "retention: at most 10GB in total\n");
-    assert!(set(&["fence", "7", "--required"]).contains("records without a token"));
-    assert!(set(&["fence", "8"]).contains("records without a token"));
-    assert_eq!(set(&["fence", "8", "--required=false"]), "fencing: tokens below 8 are refused\n");
+    assert_eq!(set(&["topic", "set", "default", "--max-age", "7d"]), "retention: at most 7d old\n");
+    assert_eq!(
+        set(&["topic", "set", "default", "--max-bytes", "10G"]),
+        "retention: at most 7d old, at most 10GB in total\n"
+    );
+    assert_eq!(set(&["topic", "set", "default", "--max-age", "none"]), "retention: at most 10GB in total\n");
+    assert!(set(&["topic", "fence", "default", "7", "--required"]).contains("records without a token"));
+    assert!(set(&["topic", "fence", "default", "8"]).contains("records without a token"));
+    assert_eq!(set(&["topic", "fence", "default", "8", "--required=false"]), "fencing: tokens below 8 are refused\n");
 }
 
 #[test]
@@ -126,9 +129,12 @@ fn a_trim_past_the_end_is_refused() {
     let node = Node::start_with(&[]);
     let addr = ["--addr", node.rpc.as_str()];
     must(&[&["produce"][..], &addr].concat(), b"a\nb\n");
-    let refused = fails(&[&["trim", "3"][..], &addr].concat(), b"");
+    let refused = fails(&[&["topic", "trim", "default", "3"][..], &addr].concat(), b"");
     assert!(refused.contains("offset 3 is past the log's end, 2"), "{refused}");
-    assert_eq!(text(&must(&[&["trim", "2", "--yes"][..], &addr].concat(), b"")), "the first offset is 2\n");
+    assert_eq!(
+        text(&must(&[&["topic", "trim", "default", "2", "--yes"][..], &addr].concat(), b"")),
+        "the first offset is 2\n"
+    );
 }
 
 #[test]
@@ -138,21 +144,21 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     let (code, shown) = typed(&["produce"], "a\nb\n");
     assert!(code == Some(0) && shown.contains("Ctrl-D ends the input"), "{code:?} {shown}");
     assert!(shown.contains("2 records acknowledged"), "{shown}");
-    must(&["retention", "--max-age", "7d", "--addr", &node.rpc], b"");
+    must(&["topic", "set", "default", "--max-age", "7d", "--addr", &node.rpc], b"");
     for (args, question) in [
-        (&["trim", "1"][..], "delete 1 record, about "),
-        (&["retention", "--max-age", "1h"], "delete the records older than 1h (at most "),
-        (&["retention", "--max-bytes", "1"], "delete the oldest records, about "),
+        (&["topic", "trim", "default", "1"][..], "delete 1 record, about "),
+        (&["topic", "set", "default", "--max-age", "1h"], "delete the records older than 1h (at most "),
+        (&["topic", "set", "default", "--max-bytes", "1"], "delete the oldest records, about "),
     ] {
         let (code, shown) = typed(args, "n\n");
         assert!(code == Some(1) && shown.contains(question), "{args:?}: {code:?} {shown}");
         assert!(shown.contains("nothing was deleted"), "{args:?}: {shown}");
     }
     assert_eq!(text(&must(&["consume", "--addr", &node.rpc], b"")), "a\nb\n");
-    assert_eq!(typed(&["trim", "1"], "y\n").0, Some(0));
+    assert_eq!(typed(&["topic", "trim", "default", "1"], "y\n").0, Some(0));
     // Nothing is deleted, or the user has agreed before.
-    assert_eq!(typed(&["retention", "--max-age", "8d"], "").0, Some(0));
-    assert_eq!(typed(&["trim", "2", "--yes"], "").0, Some(0));
+    assert_eq!(typed(&["topic", "set", "default", "--max-age", "8d"], "").0, Some(0));
+    assert_eq!(typed(&["topic", "trim", "default", "2", "--yes"], "").0, Some(0));
     assert_eq!(text(&must(&["consume", "--addr", &node.rpc], b"")), "");
 }
 
@@ -161,9 +167,9 @@ fn the_verdict_on_a_cluster_is_the_first_line_and_the_exit_code() {
     let node = Node::start_with(&[]);
     let status = text(&must(&["status", "--addr", &node.rpc], b""));
     assert!(status.starts_with("The cluster is well: "), "{status}");
-    let pong = text(&must(&["ping", "--addr", &node.rpc], b""));
+    let pong = text(&must(&["node", "ping", "--addr", &node.rpc], b""));
     assert!(pong.starts_with(&format!("{} answers after ", node.rpc)), "{pong}");
-    assert!(fails(&["ping", "--addr", "127.0.0.1:1"], b"").contains("cannot reach 127.0.0.1:1"));
+    assert!(fails(&["node", "ping", "--addr", "127.0.0.1:1"], b"").contains("cannot reach 127.0.0.1:1"));
 }
 
 /// Starts `seedlog dev` and reads its banner. The rest of stderr is returned, too.

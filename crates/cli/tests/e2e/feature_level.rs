@@ -49,7 +49,7 @@ fn a_forwarded_call_that_only_a_later_version_can_read_is_refused_and_no_node_st
 fn status_shows_the_levels_and_the_operator_can_raise_the_clusters_level() {
     let cluster = Cluster::start(&[]);
     let addr = ["--addr", cluster.text(2, "rpc_addr")];
-    let raised = text(&must(&[&["raise-level"], &addr[..]].concat(), b""));
+    let raised = text(&must(&[&["cluster", "raise-level"], &addr[..]].concat(), b""));
     assert_eq!(raised, "the cluster has feature level 1\n");
     within(SOON, || {
         let levels = |member: &Value| (member["feature_level"] == 1) && (member["cluster_feature_level"] == 1);

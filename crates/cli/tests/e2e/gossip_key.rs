@@ -45,7 +45,7 @@ fn the_key_is_replaced_under_load_and_a_node_with_another_key_stays_outside() {
     // A broken file changes nothing.
     std::fs::write(&files[0], "no key\n").unwrap();
     within(SOON, || one.stderr().contains("the old ones stay in use").then_some(()));
-    let servers = text(&must(&["servers", "--addr", &one.rpc], b""));
+    let servers = text(&must(&["cluster", "nodes", "--addr", &one.rpc], b""));
     assert!(servers.contains("node-2") && !servers.contains("node-3"), "{servers}");
     for node in [&one, &two] {
         assert!(!node.stderr().contains("is unreachable"), "{}", node.stderr());

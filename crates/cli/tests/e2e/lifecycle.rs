@@ -85,7 +85,7 @@ fn a_second_process_on_a_directory_is_refused_and_the_first_does_not_notice() {
     assert_eq!(second.status.code(), Some(1));
     let what = format!("seedlog: data directory: {shown} is in use by another process");
     assert_eq!(text(&second.stderr), format!("{what}: stop that process, or use another directory\n"));
-    let verify = run(&["verify", shown], b"");
+    let verify = run(&["node", "verify", shown], b"");
     assert_eq!(verify.status.code(), Some(2));
     assert!(text(&verify.stderr).contains("a running node uses it"), "{}", text(&verify.stderr));
     must(&["produce", "--addr", &node.rpc], b"still here\n");
@@ -121,7 +121,7 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
         assert_eq!(node.curl("POST", "/v1/records", &record.to_string()).status, 200);
     }
     assert_eq!(node.terminate(), Some(0));
-    let sound = run(&["verify", shown], b"");
+    let sound = run(&["node", "verify", shown], b"");
     assert_eq!(sound.status.code(), Some(0), "{}", text(&sound.stderr));
     assert!(text(&sound.stdout).contains("record offsets 0..20"), "{}", text(&sound.stdout));
 
@@ -130,7 +130,7 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
     assert!(Command::new("cp").arg("-r").args([&data, &copy]).status().unwrap().success());
     std::fs::remove_file(copy.join("lock")).unwrap();
     assert_eq!(
-        text(&must(&["verify", copy.to_str().unwrap()], b"")),
+        text(&must(&["node", "verify", copy.to_str().unwrap()], b"")),
         text(&sound.stdout).replace(shown, copy.to_str().unwrap())
     );
     assert!(!copy.join("lock").exists(), "nothing was changed");
@@ -141,12 +141,12 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
     bytes[in_a_record] ^= 1;
     std::fs::write(&store, &bytes).unwrap();
 
-    let damaged = run(&["verify", shown], b"");
+    let damaged = run(&["node", "verify", shown], b"");
     assert_eq!(damaged.status.code(), Some(1), "{}", text(&damaged.stderr));
     let report = text(&damaged.stdout);
     assert!(report.contains("DAMAGE: ") && report.contains(store.to_str().unwrap()), "{report}");
     assert!(report.contains("record offsets 10..11"), "{report}");
-    let as_json = run(&["verify", shown, "--output", "json"], b"");
+    let as_json = run(&["node", "verify", shown, "--output", "json"], b"");
     let as_json: serde_json::Value = serde_json::from_slice(&as_json.stdout).unwrap();
     assert_eq!([&as_json["sound"], &as_json["damage"][0]["first_offset"]], [&false.into(), &serde_json::json!(10)]);
 
@@ -160,7 +160,7 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
 #[test]
 fn verify_refuses_a_directory_without_a_log_and_does_not_change_it() {
     let dir = tempfile::tempdir().unwrap();
-    let output = run(&["verify", dir.path().to_str().unwrap()], b"");
+    let output = run(&["node", "verify", dir.path().to_str().unwrap()], b"");
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("not a seedlog data directory"), "{}", text(&output.stderr));
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
@@ -172,7 +172,7 @@ fn a_directory_has_one_node_also_without_its_file_lock() {
     let data = dir.path().join("data");
     let node = Node::start(&data);
     std::fs::remove_file(data.join("lock")).unwrap();
-    for command in [&["dev", "--rpc-port", "0", "--http-addr", "127.0.0.1:0", "--data-dir"][..], &["verify"]] {
+    for command in [&["dev", "--rpc-port", "0", "--http-addr", "127.0.0.1:0", "--data-dir"][..], &["node", "verify"]] {
         let refused = run(&[command, &[data.to_str().unwrap()]].concat(), b"");
         assert_ne!(refused.status.code(), Some(0), "{command:?}");
         let stderr = text(&refused.stderr);

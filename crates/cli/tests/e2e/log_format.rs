@@ -11,7 +11,7 @@ fn a_service_whose_log_a_program_collects_writes_only_json_and_keeps_the_names_o
     let dir = tempfile::tempdir().unwrap();
     let args = ["--data-dir", dir.path().to_str().unwrap(), "--bootstrap", "--log", "debug"];
     let mut node = Node::agent(&args, &[("SEEDLOG_LOG_FORMAT", "auto")]);
-    must(&["log-level", "--addr", &node.rpc, "info"], b"");
+    must(&["node", "log-level", "--addr", &node.rpc, "info"], b"");
     assert_eq!(node.terminate(), Some(0));
     let said = node.stderr();
     let lines: Vec<Value> =
@@ -29,7 +29,7 @@ fn no_line_contains_the_value_or_the_key_of_a_record_at_any_level() {
     const SECRET: &str = "recognisable";
     let cluster = Cluster::start(&[]);
     let addr = |number| cluster.text(number, "rpc_addr");
-    must(&["log-level", "--all", "--addr", addr(0), "trace", "openraft=trace"], b"");
+    must(&["node", "log-level", "--all", "--addr", addr(0), "trace", "openraft=trace"], b"");
     for number in 0..3 {
         let keyed = ["produce", "--addr", addr(number), "--key", &format!("{SECRET} key")];
         must(&keyed, format!("a {SECRET} value\n").as_bytes());

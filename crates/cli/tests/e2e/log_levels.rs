@@ -1,4 +1,4 @@
-//! `seedlog log-level` changes what a running node logs.
+//! `seedlog node log-level` changes what a running node logs.
 
 use crate::cluster::Cluster;
 use crate::node::{Node, must, run, text};
@@ -6,7 +6,7 @@ use crate::node::{Node, must, run, text};
 #[test]
 fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
     let node = Node::start_with(&["--log", "warn"]);
-    let level = |args: &[&str]| text(&must(&[&["log-level", "--addr", &node.rpc], args].concat(), b""));
+    let level = |args: &[&str]| text(&must(&[&["node", "log-level", "--addr", &node.rpc], args].concat(), b""));
     assert!(level(&[]).contains("warn") && level(&[]).contains("openraft=off"), "{}", level(&[]));
     let changes = || node.stderr().lines().filter(|line| line.contains("the levels of the log have changed")).count();
     assert_eq!(changes(), 0);
@@ -20,7 +20,7 @@ fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
     let shown = node.curl("GET", "/v1/log-level", "");
     assert!(shown.body.contains("seedlog_server=debug") && shown.body.contains("error"), "{shown:?}");
 
-    let refused = run(&["log-level", "--addr", &node.rpc, "info", "seedlog_raft=loud"], b"");
+    let refused = run(&["node", "log-level", "--addr", &node.rpc, "info", "seedlog_raft=loud"], b"");
     assert_eq!(refused.status.code(), Some(1));
     let said = text(&refused.stderr);
     assert!(said.contains("\"loud\" is no level; the levels are off, error, warn"), "{said}");
@@ -33,7 +33,7 @@ fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
 fn all_nodes_change_together() {
     let cluster = Cluster::start(&[]);
     let addr = cluster.text(1, "rpc_addr");
-    let changed = must(&["log-level", "--all", "--output", "json", "--addr", addr, "seedlog_raft=debug"], b"");
+    let changed = must(&["node", "log-level", "--all", "--output", "json", "--addr", addr, "seedlog_raft=debug"], b"");
     let changed: Vec<serde_json::Value> = serde_json::from_slice(&changed).unwrap();
     let mut addrs: Vec<&str> = changed.iter().map(|node| node["rpc_addr"].as_str().unwrap()).collect();
     addrs.sort_unstable();

@@ -22,7 +22,7 @@ fn count(lines: &[String], what: &str) -> usize {
 #[test]
 fn each_change_of_a_cluster_is_one_line() {
     let cluster = Cluster::start(&[]);
-    let servers = must(&["servers", "--output", "json", "--addr", cluster.text(0, "rpc_addr")], b"");
+    let servers = must(&["cluster", "nodes", "--output", "json", "--addr", cluster.text(0, "rpc_addr")], b"");
     let servers: Vec<Value> = serde_json::from_slice(&servers).unwrap();
     let shown = |name: &str| {
         let server = servers.iter().find(|server| server["name"] == name).unwrap();

@@ -58,7 +58,7 @@ fn has_the_record(rpc_addr: &str) -> Option<()> {
 /// Writes a record as soon as all three nodes are voters.
 fn write_the_record(rpc_addr: &str) {
     within(SOON, || {
-        let servers = text(&run(&["servers", "--addr", rpc_addr], b"").stdout);
+        let servers = text(&run(&["cluster", "nodes", "--addr", rpc_addr], b"").stdout);
         (servers.matches(" voter ").count() == 2 && servers.contains(" leader ")).then_some(())
     });
     must(&["produce", "--addr", rpc_addr], b"one\n");

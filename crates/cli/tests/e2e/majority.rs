@@ -26,7 +26,7 @@ fn a_dead_or_paused_node_does_not_get_the_leadership_and_the_leader_goes_on() {
     for (sent, asked) in [("-STOP", leader), ("-KILL", other)] {
         signal(sent, &cluster.pid(dead));
         let name = cluster.text(dead, "name");
-        let refused = run(&["transfer-leader", name, "--addr", cluster.text(asked, "rpc_addr")], b"");
+        let refused = run(&["cluster", "transfer-leader", name, "--addr", cluster.text(asked, "rpc_addr")], b"");
         let said = text(&refused.stderr);
         assert_eq!(refused.status.code(), Some(1), "{said}");
         assert!(said.contains(&format!("{name} (")) && said.contains("the leader does not reach it"), "{said}");
@@ -35,7 +35,7 @@ fn a_dead_or_paused_node_does_not_get_the_leadership_and_the_leader_goes_on() {
         assert_eq!((&now["role"], &now["term"]), (&Value::from("leader"), &term), "after {sent}");
     }
     // Without a name, the leader chooses the voter that runs.
-    must(&["transfer-leader", "--addr", cluster.text(leader, "rpc_addr")], b"");
+    must(&["cluster", "transfer-leader", "--addr", cluster.text(leader, "rpc_addr")], b"");
     assert_eq!(cluster.leaders(other), [cluster.text(other, "name")]);
 }
 
@@ -104,7 +104,7 @@ fn a_voter_that_the_cluster_needs_is_not_removed() {
         |line: &str| line.starts_with("seedlog_peer_reachable") && line.contains(dead) && line.ends_with(" 0");
     let metrics = || get(cluster.text(leader, "http_addr"), "/metrics").unwrap().body;
     within(SOON, || metrics().lines().any(is_noticed).then_some(()));
-    let said = text(&run(&[&["remove", needed], &addr[..]].concat(), b"").stderr);
+    let said = text(&run(&[&["cluster", "remove", needed], &addr[..]].concat(), b"").stderr);
     assert!(said.contains("only 1 of its 2 voters would answer") && said.contains(dead), "{said}");
     must(&[&["produce", "-m", "a"], &addr[..]].concat(), b"");
 }
@@ -118,9 +118,9 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
     for (gone, asked, replaced) in [((leader + 1) % 3, leader, (leader + 2) % 3), (leader, (leader + 1) % 3, leader)] {
         let (name, http) = (cluster.text(gone, "name"), cluster.text(gone, "http_addr"));
         let addr = ["--addr", cluster.text(asked, "rpc_addr")];
-        must(&[&["remove", name], &addr[..]].concat(), b"");
+        must(&[&["cluster", "remove", name], &addr[..]].concat(), b"");
         let said = within(SOON, || Some(readyz(http, 503)).filter(|said| said.contains("REMOVED")));
-        assert!(said.contains("removed from the cluster") && said.contains("seedlog replace OLD "), "{said}");
+        assert!(said.contains("removed from the cluster") && said.contains("seedlog cluster replace OLD "), "{said}");
         if gone == replaced {
             continue;
         }
@@ -138,7 +138,7 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
         processes.push(Process::start(name, &mut seedlog(&args)));
         within(SOON, || get(http, "/readyz").filter(|answer| answer.body.contains("REMOVED")));
 
-        must(&[&["replace", cluster.text(replaced, "name"), name], &addr[..]].concat(), b"");
+        must(&[&["cluster", "replace", cluster.text(replaced, "name"), name], &addr[..]].concat(), b"");
         readyz(http, 200);
         must(&["produce", "--addr", cluster.text(gone, "rpc_addr")], b"a\n");
     }

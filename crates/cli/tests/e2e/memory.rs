@@ -73,7 +73,7 @@ async fn writers_wait_for_a_slow_disk_or_are_refused_and_nothing_of_them_is_writ
     std::fs::write(small.dir.path().join(small.node.pid().to_string()), "").unwrap();
     let written = write_at_once(&small.node.rpc, 120).await;
     assert!(written > 8, "only {written}: those that waited got no memory");
-    assert_eq!(crate::preloaded::json_of(&small.node, &["describe"])["next_offset"], written);
+    assert_eq!(crate::preloaded::json_of(&small.node, &["topic", "describe", "default"])["next_offset"], written);
     small.holds_after(1.0, "memory_refusals_total");
 }
 

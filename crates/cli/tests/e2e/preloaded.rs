@@ -63,7 +63,7 @@ impl Preloaded {
         let nodes: Vec<Node> = (0..3).map(start).collect();
         let votes = |server: &Value| server["role"] == "voter" || server["role"] == "leader";
         within(SOON, || {
-            let servers = json_of(&nodes[0], &["servers"]);
+            let servers = json_of(&nodes[0], &["cluster", "nodes"]);
             (servers.as_array().unwrap().iter().filter(|server| votes(server)).count() == 3).then_some(())
         });
         Preloaded { nodes, dir: dir.to_owned() }
@@ -71,7 +71,7 @@ impl Preloaded {
 
     /// The leader, as `asked` knows it.
     pub fn leader(&self, asked: &Node) -> Option<&Node> {
-        let servers = json_of(asked, &["servers"]);
+        let servers = json_of(asked, &["cluster", "nodes"]);
         let leader = servers.as_array().unwrap().iter().find(|server| server["is_leader"] == true)?.clone();
         self.nodes.iter().find(|node| leader["rpc_addr"] == node.rpc.as_str())
     }

@@ -41,7 +41,7 @@ fn json(args: &[&str]) -> Option<Value> {
 /// The number of the leader, once the cluster has one and three voters.
 fn leader_of_three(asked: usize) -> usize {
     let servers = within(SOON, || {
-        let servers = json(&["servers", "--addr", &rpc(asked)])?.as_array()?.clone();
+        let servers = json(&["cluster", "nodes", "--addr", &rpc(asked)])?.as_array()?.clone();
         let count = |role: &str| servers.iter().filter(|server| server["role"] == role).count();
         ((count("leader"), count("voter")) == (1, 2)).then_some(servers)
     });
@@ -106,7 +106,7 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
     assert!(acked > before && acked <= lines, "{acked} of {lines}");
 
     let (old, new) = (data_dir(NAMES[last]), data_dir("new"));
-    let recover = ["recover", "--from", old.to_str().unwrap(), new.to_str().unwrap()];
+    let recover = ["cluster", "recover", "--from", old.to_str().unwrap(), new.to_str().unwrap()];
     let refused = run(&[&recover[..], &["--yes"]].concat(), b"");
     assert_eq!(refused.status.code(), Some(2));
     assert!(text(&refused.stderr).contains("a running node uses it: stop the node first"), "{refused:?}");

@@ -10,11 +10,11 @@ fn json_of(node: &Node, args: &[&str]) -> Value {
 #[test]
 fn the_servers_are_listed_with_the_leader() {
     let node = Node::start_with(&[]);
-    let listed = json_of(&node, &["servers"]);
+    let listed = json_of(&node, &["cluster", "nodes"]);
     let [server] = &listed.as_array().unwrap()[..] else { panic!("{listed}") };
     let id = server["id"].as_str().unwrap();
     assert_eq!([&server["is_leader"], &server["role"], &server["lag"]], [&json!(true), &json!("leader"), &json!(0)]);
-    let shown = text(&must(&["servers", "--addr", &node.rpc], b""));
+    let shown = text(&must(&["cluster", "nodes", "--addr", &node.rpc], b""));
     let rows: Vec<Vec<&str>> = shown.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(rows[0], ["ID", "NAME", "ROLE", "ADDRESS", "LAG"]);
     assert_eq!((rows[1][0], rows[1][2], rows[1][3]), (id, "leader", node.rpc.as_str()), "{shown}");
@@ -25,30 +25,30 @@ fn the_servers_are_listed_with_the_leader() {
 #[test]
 fn the_only_server_stays_a_member_and_leads() {
     let node = Node::start_with(&[]);
-    let id = json_of(&node, &["servers"])[0]["id"].as_str().unwrap().to_owned();
+    let id = json_of(&node, &["cluster", "nodes"])[0]["id"].as_str().unwrap().to_owned();
     let unknown_id = "00000000000000ff";
     for (args, wanted) in [
-        (&["remove", &id][..], "is the only voter"),
-        (&["transfer-leader"], "is the only voter"),
-        (&["remove", unknown_id], "there is no server 00000000000000ff in this cluster"),
-        (&["transfer-leader", unknown_id], "there is no server 00000000000000ff in this cluster"),
-        (&["remove", "node-7"], "no server has the id or the name \"node-7\"; the servers are "),
+        (&["cluster", "remove", &id][..], "is the only voter"),
+        (&["cluster", "transfer-leader"], "is the only voter"),
+        (&["cluster", "remove", unknown_id], "there is no server 00000000000000ff in this cluster"),
+        (&["cluster", "transfer-leader", unknown_id], "there is no server 00000000000000ff in this cluster"),
+        (&["cluster", "remove", "node-7"], "no server has the id or the name \"node-7\"; the servers are "),
     ] {
         let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"");
         assert_eq!(refused.status.code(), Some(1), "{args:?}");
         assert!(text(&refused.stderr).contains(wanted), "{args:?}: {}", text(&refused.stderr));
         assert!(refused.stdout.is_empty());
     }
-    assert_eq!(run(&["remove", "--addr", &node.rpc], b"").status.code(), Some(2));
+    assert_eq!(run(&["cluster", "remove", "--addr", &node.rpc], b"").status.code(), Some(2));
     // The server already leads, so the command succeeds.
-    assert_eq!(json_of(&node, &["transfer-leader", &id])["id"], json!(id));
+    assert_eq!(json_of(&node, &["cluster", "transfer-leader", &id])["id"], json!(id));
     must(&["produce", "--addr", &node.rpc], b"a\n");
 }
 
 #[test]
 fn over_http_the_answers_are_the_same_with_their_facts() {
     let node = Node::start_with(&[]);
-    let id = json_of(&node, &["servers"])[0]["id"].as_str().unwrap().to_owned();
+    let id = json_of(&node, &["cluster", "nodes"])[0]["id"].as_str().unwrap().to_owned();
     let unknown_id = "0000000000000011";
     for (path, body, status, reason) in [
         ("/v1/remove-server", json!({ "id": id }), 412, "LAST_VOTER"),

@@ -2,20 +2,20 @@
 
 use crate::node::{must, run, text};
 
-/// The commands, as the help lists them.
-fn commands() -> Vec<String> {
-    let help = text(&must(&["--help"], b""));
-    let listed = help.split("Commands:\n").nth(1).unwrap().split("\n\n").next().unwrap();
+/// The commands below `path`, as the help lists them.
+fn commands(path: &[&str]) -> Vec<String> {
+    let help = text(&must(&[path, &["--help"]].concat(), b""));
+    let listed = help.split("Commands:\n").nth(1).unwrap_or_default().split("\n\n").next().unwrap();
     // A long description goes on in a line with more spaces.
     let first = listed.lines().filter(|line| !line.starts_with("   "));
     let names: Vec<String> = first.map(|line| line.split_whitespace().next().unwrap().to_owned()).collect();
-    assert!(names.contains(&"agent".to_owned()) && names.len() > 10, "{names:?}");
+    assert!(!path.is_empty() || names.len() > 10, "{names:?}");
     names.into_iter().filter(|name| name != "help").collect()
 }
 
 #[test]
 fn completions_and_the_man_page_mention_every_command() {
-    let commands = commands();
+    let commands = commands(&[]);
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let script = text(&must(&["completions", shell], b""));
         for name in &commands {
@@ -43,7 +43,7 @@ fn completions_and_the_man_page_mention_every_command() {
 fn man_writes_a_page_for_each_command() {
     let dir = tempfile::tempdir().unwrap();
     must(&["man", "--dir", dir.path().to_str().unwrap()], b"");
-    for name in commands() {
+    for name in commands(&[]) {
         assert!(dir.path().join(format!("seedlog-{name}.1")).exists(), "{name} has no page");
     }
     assert!(dir.path().join("seedlog.1").exists() && !dir.path().join("seedlog-help.1").exists());
@@ -70,9 +70,13 @@ fn the_completions_for_bash_are_valid() {
 
 #[test]
 fn the_help_of_every_command_has_examples_of_it() {
-    for name in commands() {
-        let help = text(&must(&[&name, "--help"], b""));
-        let examples = help.split("Examples:\n").nth(1).unwrap_or_else(|| panic!("{name}: {help}"));
-        assert!(examples.contains(&format!("seedlog {name}")), "{name}: {examples}");
+    fn check(path: &[&str]) {
+        let (help, below) = (text(&must(&[path, &["--help"]].concat(), b"")), commands(path));
+        match help.split("Examples:\n").nth(1) {
+            Some(examples) => assert!(examples.contains(&format!("seedlog {}", path.join(" "))), "{help}"),
+            None if below.is_empty() => panic!("{help}"),
+            None => below.iter().for_each(|name| check(&[path, &[name]].concat())),
+        }
     }
+    check(&[]);
 }

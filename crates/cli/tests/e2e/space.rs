@@ -28,9 +28,9 @@ fn refused_batches_leave_the_disk_without_a_further_trim_and_a_read_does_not_pas
     assert_eq!(read["next_offset"], 1);
     assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"a\nb\n");
 
-    json_of(&node, &["trim", "2", "--yes"]);
+    json_of(&node, &["topic", "trim", "default", "2", "--yes"]);
     refuse();
-    within(SOON, || (json_of(&node, &["describe"])["segments"] == 1).then_some(()));
+    within(SOON, || (json_of(&node, &["topic", "describe", "default"])["segments"] == 1).then_some(()));
 }
 
 #[test]
@@ -39,8 +39,10 @@ fn a_size_limit_counts_only_accepted_records() {
     let node = start(&dir, &[]);
     (0..30).for_each(|offset| assert_eq!(append_at(&node, offset), 200));
     (0..30).for_each(|_| assert_eq!(append_at(&node, 99), 409));
-    json_of(&node, &["retention", "--max-bytes", "4MiB", "--yes"]);
-    let first = within(SOON, || json_of(&node, &["describe"])["first_offset"].as_u64().filter(|first| *first > 0));
+    json_of(&node, &["topic", "set", "default", "--max-bytes", "4MiB", "--yes"]);
+    let first = within(SOON, || {
+        json_of(&node, &["topic", "describe", "default"])["first_offset"].as_u64().filter(|first| *first > 0)
+    });
     // The limit has space for 20 records, and a segment for 5 or 6.
     assert!((10..16).contains(&first), "{first}");
 }
@@ -70,7 +72,7 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").body.contains("DISK_FULL")).then_some(()));
     std::fs::write(mark(other), "").unwrap();
     within(SOON, || (append() == 507).then_some(()));
-    assert_eq!(json_of(leader, &["trim", "1", "--yes"])["first_offset"], 1);
+    assert_eq!(json_of(leader, &["topic", "trim", "default", "1", "--yes"])["first_offset"], 1);
     std::fs::remove_file(mark(one)).unwrap();
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").status == 200).then_some(()));
 }
@@ -79,8 +81,8 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
 fn an_age_limit_removes_the_records_of_a_quiet_log() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
-    json_of(&node, &["retention", "--max-age", "1s"]);
-    within(SOON, || (json_of(&node, &["describe"])["first_offset"] == 2).then_some(()));
+    json_of(&node, &["topic", "set", "default", "--max-age", "1s"]);
+    within(SOON, || (json_of(&node, &["topic", "describe", "default"])["first_offset"] == 2).then_some(()));
 }
 
 /// The files of the test may take 56 MiB together, although the file system reports more.
@@ -121,6 +123,6 @@ fn an_exceeded_quota_is_a_full_disk() {
     let node = start(&dir, &[("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())]);
     let end = (0..100).find(|offset| append_at(&node, *offset) != 200).expect("the quota is reached");
     assert_eq!(append_at(&node, end), 507);
-    json_of(&node, &["trim", &end.to_string(), "--yes"]);
+    json_of(&node, &["topic", "trim", "default", &end.to_string(), "--yes"]);
     assert_eq!(append_at(&node, end), 200);
 }

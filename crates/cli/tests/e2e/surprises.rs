@@ -12,17 +12,17 @@ use std::process::Stdio;
 fn without_a_terminal_nothing_is_deleted_without_yes() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
-    let limits = json_of(&node, &["retention", "--max-age", "7d"]);
+    let limits = json_of(&node, &["topic", "set", "default", "--max-age", "7d"]);
     for (args, amount) in [
-        (&["trim", "2"][..], "to delete 2 records, about "),
-        (&["retention", "--max-bytes", "10"], "to delete the oldest records, about "),
-        (&["retention", "--max-age", "1s"], "to delete the records older than 1s (at most 2)"),
+        (&["topic", "trim", "default", "2"][..], "to delete 2 records, about "),
+        (&["topic", "set", "default", "--max-bytes", "10"], "to delete the oldest records, about "),
+        (&["topic", "set", "default", "--max-age", "1s"], "to delete the records older than 1s (at most 2)"),
     ] {
         let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"n\n");
         let stderr = text(&refused.stderr);
         assert!(refused.status.code() == Some(2) && stderr.contains(amount) && stderr.contains("--yes"), "{stderr}");
     }
-    let log = json_of(&node, &["describe"]);
+    let log = json_of(&node, &["topic", "describe", "default"]);
     assert_eq!((&log["first_offset"], &log["retention"]), (&json!(0), &limits));
 }
 
@@ -43,8 +43,8 @@ fn a_change_succeeds_although_its_result_cannot_be_printed_and_a_question_fails(
     let node = Node::start_with(&[]);
     for (args, code, said) in [
         (&["produce", "-m", "a"][..], 0, "1 record acknowledged"),
-        (&["trim", "1", "--yes"], 0, "the first offset is 1"),
-        (&["describe"], 1, "cannot write to stdout"),
+        (&["topic", "trim", "default", "1", "--yes"], 0, "the first offset is 1"),
+        (&["topic", "describe", "default"], 1, "cannot write to stdout"),
     ] {
         let full = std::fs::File::create("/dev/full").unwrap();
         let output = seedlog(args).args(["--addr", &node.rpc]).stdout(full).output().unwrap();
@@ -60,7 +60,7 @@ fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
     let mut consume = seedlog(&["consume", "--addr", &node.rpc]);
     let mut reader = consume.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    json_of(&node, &["trim", "79", "--yes"]);
+    json_of(&node, &["topic", "trim", "default", "79", "--yes"]);
     let stderr = text(&reader.wait_with_output().unwrap().stderr);
     assert!(stderr.contains("..79 were trimmed, and `--from 79` continues"), "{stderr}");
 }
@@ -69,11 +69,11 @@ fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
 fn an_age_limit_needs_a_yes_if_the_records_have_aged_under_an_earlier_one() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"a\n");
-    json_of(&node, &["retention", "--max-age", "32s"]);
+    json_of(&node, &["topic", "set", "default", "--max-age", "32s"]);
     let applied = || crate::node::members(&node.rpc)[0]["applied_index"].as_u64();
     // The next entry is a time count of two seconds.
     let before = applied();
     within(SOON, || (applied() > before).then_some(()));
-    json_of(&node, &["retention", "--none"]);
-    assert_eq!(run(&["retention", "--max-age", "1s", "--addr", &node.rpc], b"").status.code(), Some(2));
+    json_of(&node, &["topic", "set", "default", "--none"]);
+    assert_eq!(run(&["topic", "set", "default", "--max-age", "1s", "--addr", &node.rpc], b"").status.code(), Some(2));
 }

@@ -29,7 +29,7 @@ fn json_may_begin_with_a_byte_order_mark_and_a_delimiter_may_be_a_tab() {
 fn the_request_log_has_a_line_for_each_call_while_it_is_on() {
     let node = Node::start_with(&[]);
     must(&["produce", "-m", "a", "--addr", &node.rpc], b"");
-    must(&["log-level", "requests=debug", "--addr", &node.rpc], b"");
+    must(&["node", "log-level", "requests=debug", "--addr", &node.rpc], b"");
     let trace_id = "4bf92f3577b34da6a3ce929d0e0e4736";
     let headers = format!("Host: localhost\r\ntraceparent: 00-{trace_id}-00f067aa0ba902b7-00\r\nConnection: close");
     node.http(format!("GET /v1/records?offset=7 HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes());

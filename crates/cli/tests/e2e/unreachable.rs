@@ -11,7 +11,7 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
     let (member, removed) = (&cluster.nodes[0], &cluster.nodes[2]);
     let tail = std::thread::scope(|scope| {
         let tail = scope.spawn(|| removed.curl("GET", "/v1/tail", ""));
-        must(&["remove", "node-2", "--addr", &member.rpc], b"");
+        must(&["cluster", "remove", "node-2", "--addr", &member.rpc], b"");
         tail.join().unwrap()
     });
     assert!(tail.body.contains("event: error") && tail.body.contains("NOT_READY"), "{tail:?}");
@@ -19,7 +19,7 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
     let write = removed.curl("POST", "/v1/records", r#"{"record":{"value_text":"a"}}"#);
     assert!(write.status == 503 && write.body.contains("removed from the cluster"), "{write:?}");
     must(&["produce", "--addr", &member.rpc], b"b\n");
-    let backup = run(&["backup", dir.path().join("backup").to_str().unwrap(), "--addr", &removed.rpc], b"");
+    let backup = run(&["backup", "create", dir.path().join("backup").to_str().unwrap(), "--addr", &removed.rpc], b"");
     assert!(!backup.status.success() && text(&backup.stderr).contains("removed from the cluster"), "{backup:?}");
 }
 

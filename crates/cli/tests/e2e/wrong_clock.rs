@@ -23,7 +23,7 @@ fn a_leader_whose_clock_is_a_month_ahead_for_a_moment_deletes_nothing_and_retent
         let lines: String = (0..lines).map(|n| format!("{n} {}\n", "x".repeat(1000))).collect();
         must(&["produce", "--addr", &nodes[0].rpc], lines.as_bytes());
     };
-    must(&["retention", "--max-age", "7d", "--addr", &nodes[0].rpc], b"");
+    must(&["topic", "set", "default", "--max-age", "7d", "--addr", &nodes[0].rpc], b"");
     produce(400);
 
     let leader = cluster.leader(&nodes[0]).unwrap();
@@ -35,13 +35,13 @@ fn a_leader_whose_clock_is_a_month_ahead_for_a_moment_deletes_nothing_and_retent
     produce(1);
 
     for node in nodes {
-        assert_eq!(json_of(node, &["describe"])["first_offset"], 0);
+        assert_eq!(json_of(node, &["topic", "describe", "default"])["first_offset"], 0);
         assert!(text(&must(&["consume", "-n", "1", "--addr", &node.rpc], b"")).starts_with("0 x"));
     }
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let last_ms = json_of(leader, &["describe"])["last_time_ms"].as_u64().unwrap();
+    let last_ms = json_of(leader, &["topic", "describe", "default"])["last_time_ms"].as_u64().unwrap();
     assert!(last_ms <= now_ms + 60_000, "the log's time is {} ms ahead", last_ms - now_ms);
 
-    must(&["retention", "--max-age", "1s", "--yes", "--addr", &nodes[0].rpc], b"");
-    within(SOON, || (json_of(leader, &["describe"])["first_offset"] != 0).then_some(()));
+    must(&["topic", "set", "default", "--max-age", "1s", "--yes", "--addr", &nodes[0].rpc], b"");
+    within(SOON, || (json_of(leader, &["topic", "describe", "default"])["first_offset"] != 0).then_some(()));
 }

@@ -75,7 +75,7 @@ impl Places {
 
     fn wait_for_three_voters(&self, node: &Node) {
         let client = self.client(&node.rpc);
-        let args = [&["servers", "--output", "json"], &refs(&client)[..]].concat();
+        let args = [&["cluster", "nodes", "--output", "json"], &refs(&client)[..]].concat();
         let votes = |server: &Value| ["voter", "leader"].contains(&server["role"].as_str().unwrap());
         within(SOON, || {
             let servers: Vec<Value> = serde_json::from_slice(&must(&args, b"")).unwrap();

@@ -19,7 +19,7 @@ fn a_sound_cluster_has_no_findings_and_a_bug_report_has_everything_but_secrets()
     assert!(said.starts_with("nothing found; checked: node-1 ("), "{said}");
 
     let file = places.dir.path().join("report.txt");
-    let bundle = [&["debug-bundle", file.to_str().unwrap()], &client[..]].concat();
+    let bundle = [&["debug", "bundle", file.to_str().unwrap()], &client[..]].concat();
     must(&bundle, b"");
     assert_eq!(run(&bundle, b"").status.code(), Some(1), "the file is not replaced");
     let report = std::fs::read_to_string(&file).unwrap();

@@ -136,11 +136,11 @@ impl Cluster {
         self.nodes[number].data_dir.join("groups/0")
     }
 
-    /// Stops all nodes and compares their logs with `seedlog verify`.
+    /// Stops all nodes and compares their logs with `seedlog node verify`.
     pub fn end_alike(&mut self) {
         (0..NODES).for_each(|number| self.terminate(number));
         let dir = |number: usize| self.nodes[number].data_dir.to_str().unwrap();
-        let compared = text(&must(&["verify", dir(0), "--compare", dir(1), "--compare", dir(2)], b""));
+        let compared = text(&must(&["node", "verify", dir(0), "--compare", dir(1), "--compare", dir(2)], b""));
         let last: Vec<&str> = compared.lines().rev().take(NODES - 1).collect();
         eprintln!("{}", last.join("\n"));
         assert!(last.iter().all(|line| line.starts_with("same ")), "{last:?}");

@@ -151,7 +151,7 @@ fn repairs_while_running(trial: &mut Trial, number: usize, damage: fn(&Path), wh
     let (before, served_before) = (trial.cluster.metrics(number), served(&trial.cluster, number));
     stores.iter().for_each(|store| damage(store));
     let scrub = || {
-        let scrubbed = must(&["scrub", "--output", "json", "--addr", &trial.cluster.address(number)], b"");
+        let scrubbed = must(&["node", "scrub", "--output", "json", "--addr", &trial.cluster.address(number)], b"");
         serde_json::from_slice::<Value>(&scrubbed).unwrap()
     };
     let found = scrub();

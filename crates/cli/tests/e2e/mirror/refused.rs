@@ -64,7 +64,7 @@ fn records_trimmed_before_they_were_copied_are_skipped_only_if_that_is_allowed()
     produce(&a.rpc, &["a0", "a1", "a2"]);
     once(&a, &b, &[]);
     produce(&a.rpc, &["a3", "a4", "a5"]);
-    must(&["trim", "5", "--yes", "--addr", &a.rpc], b"");
+    must(&["topic", "trim", "default", "5", "--yes", "--addr", &a.rpc], b"");
     assert_eq!(status(&a, &b)["trimmed"], json!([3, 5]));
     let trimmed = refusal(&a, &b, &[]);
     assert!(trimmed.contains("has deleted offsets 3..5 before they were copied"), "{trimmed}");
@@ -127,7 +127,7 @@ fn a_mirror_that_was_forgotten_finds_out_from_its_copies_where_it_was() {
             cluster.produce_if(vec![Record::default()], &conditions).await.unwrap();
         }
     });
-    must(&["trim", "1500", "--yes", "--addr", &b.rpc], b"");
+    must(&["topic", "trim", "default", "1500", "--yes", "--addr", &b.rpc], b"");
     let lost = refusal(&a, &b, &[]);
     assert!(lost.contains("cannot find out how far the copy is") && lost.contains("--resume-at"), "{lost}");
     produce(&a.rpc, &["a3"]);

@@ -66,7 +66,7 @@ impl Side {
     /// The number of voters, according to the first server that answers.
     fn voters(&self) -> usize {
         let listed = |addr: &String| {
-            let output = seedlog(&["servers", "--output", "json", "--addr", addr]).output().ok()?;
+            let output = seedlog(&["cluster", "nodes", "--output", "json", "--addr", addr]).output().ok()?;
             let servers: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).ok()?;
             Some(servers.iter().filter(|server| server["role"] == "leader" || server["role"] == "voter").count())
         };
@@ -76,7 +76,7 @@ impl Side {
     /// The leader, according to the first server that answers.
     fn leader(&self) -> Option<usize> {
         self.addresses().iter().find_map(|addr| {
-            let output = seedlog(&["servers", "--output", "json", "--addr", addr]).output().ok()?;
+            let output = seedlog(&["cluster", "nodes", "--output", "json", "--addr", addr]).output().ok()?;
             let servers: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).ok()?;
             let leader = servers.iter().find(|server| server["is_leader"] == true)?["name"].as_str()?.to_owned();
             leader.rsplit_once('-')?.1.parse().ok()

@@ -42,6 +42,6 @@ fn a_node_without_the_permission_to_be_one_is_not_added() {
     assert_eq!(node.stderr().matches(refused).count(), 1, "{}", node.stderr());
     let client = [certs.trust(), certs.show("root-client")].concat();
     let client: Vec<&str> = client.iter().map(String::as_str).collect();
-    let servers = text(&must(&[&["servers", "--addr", &node.rpc], &client[..]].concat(), b""));
+    let servers = text(&must(&[&["cluster", "nodes", "--addr", &node.rpc], &client[..]].concat(), b""));
     assert!(!servers.contains("learner") && !servers.contains("voter"), "{servers}");
 }

@@ -126,7 +126,7 @@ fn the_files_of_a_debug_dir_show_a_call_as_a_tree() {
     let written = std::fs::read_to_string(&traces).unwrap();
     assert!(!written.contains("secret") && !written.contains("hidden"), "{written}");
 
-    let shown = text(&must(&["trace", traces.to_str().unwrap(), "-n", "100"], b""));
+    let shown = text(&must(&["debug", "trace", traces.to_str().unwrap(), "-n", "100"], b""));
     let steps = ["ProduceStream", "├─ propose", "├─ commit", "│  ├─ queue", "│  ├─ write", "│  └─ sync", "└─ apply"];
     let tree = shown.split("\n\n").find(|tree| tree.contains("commit")).unwrap_or_else(|| panic!("{shown}"));
     let found: Vec<&str> =
@@ -135,10 +135,10 @@ fn the_files_of_a_debug_dir_show_a_call_as_a_tree() {
     assert!(tree.lines().skip(2).zip(steps).all(|(line, step)| line.starts_with(step)), "{tree}");
 
     let id = tree.split(' ').nth(1).unwrap();
-    let call = must(&["trace", traces.to_str().unwrap(), "--id", &id[..12], "--output", "json"], b"");
+    let call = must(&["debug", "trace", traces.to_str().unwrap(), "--id", &id[..12], "--output", "json"], b"");
     let call: serde_json::Value = serde_json::from_slice(&call).unwrap();
     assert_eq!((&call[0]["trace_id"], call[0]["spans"].as_array().unwrap().len()), (&id.into(), steps.len()));
-    let unknown = run(&["trace", traces.to_str().unwrap(), "--id", "nothing"], b"");
+    let unknown = run(&["debug", "trace", traces.to_str().unwrap(), "--id", "nothing"], b"");
     assert!(text(&unknown.stderr).contains("no call has the trace id nothing"), "{unknown:?}");
 }
 

@@ -1,4 +1,4 @@
-//! `seedlog trim`, `describe`, `fence` and `retention`: commands about the log as a whole.
+//! `seedlog topic`: describes, trims and fences a topic, and sets its retention.
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::Failure;
@@ -19,10 +19,14 @@ and the next record still gets the next offset. Deleted records cannot be restor
 is freed when all its records are deleted. The command says what it deletes, and asks; a script needs --yes.
 
 Examples:
-  seedlog trim 1000                         deletes offsets 0 to 999
-  seedlog trim 1000 --yes                   does not ask
-  seedlog trim 1000 --yes --output json | jq .first_offset")]
+  seedlog topic trim default 1000                         deletes offsets 0 to 999
+  seedlog topic trim default 1000 --yes                   does not ask
+  seedlog topic trim default 1000 --yes --output json | jq .first_offset")]
 pub struct Trim {
+    /// The topic
+    #[arg(value_parser = known)]
+    pub name: String,
+
     /// The first record to keep
     pub offset: u64,
 
@@ -37,9 +41,13 @@ pub struct Trim {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  seedlog describe
-  seedlog describe --output json | jq .next_offset")]
+  seedlog topic describe default
+  seedlog topic describe default --output json | jq .next_offset")]
 pub struct Describe {
+    /// The topic
+    #[arg(value_parser = known)]
+    pub name: String,
+
     #[command(flatten)]
     pub connection: Connection,
 }
@@ -50,11 +58,15 @@ Fencing stops a producer that was replaced but still runs. Give the new producer
 token here: the log then refuses the records of the old producer.
 
 Examples:
-  seedlog fence 7                           refuses `produce --fencing-token 6` from now on
-  seedlog fence 7 --required                also refuses `produce` without a token
-  seedlog fence 7 --required=false          no longer does
+  seedlog topic fence default 7                           refuses `produce --fencing-token 6` from now on
+  seedlog topic fence default 7 --required                also refuses `produce` without a token
+  seedlog topic fence default 7 --required=false          no longer does
   seedlog produce --fencing-token 7 events")]
 pub struct Fence {
+    /// The topic
+    #[arg(value_parser = known)]
+    pub name: String,
+
     /// Refuse tokens below this one; the log's token can only grow
     pub token: u64,
 
@@ -73,15 +85,19 @@ may stay a little longer than the limits say, but are never deleted earlier. The
 limit that deletes records at once; a script needs --yes for such a limit.
 
 The leader counts the age of the records while there is an age limit. After the first --max-age, all records that
-are in the log stay for this time. `seedlog trim` deletes them at once.
+are in the log stay for this time. `seedlog topic trim` deletes them at once.
 
 Examples:
-  seedlog retention                         shows the limits
-  seedlog retention --max-age 7d
-  seedlog retention --max-age 36h --max-bytes 10GiB
-  seedlog retention --max-age none          keeps the limit of the size
-  seedlog retention --none                  keeps all records")]
+  seedlog topic set default --max-age 7d
+  seedlog topic set default --max-age 36h --max-bytes 10GiB
+  seedlog topic set default --max-age none          keeps the limit of the size
+  seedlog topic set default --none                  keeps all records")]
+#[command(group = clap::ArgGroup::new("setting").args(["max_age", "max_bytes", "none"]).required(true).multiple(true))]
 pub struct Retention {
+    /// The topic
+    #[arg(value_parser = known)]
+    pub name: String,
+
     /// Delete records that were appended longer ago than this, such as 7d or 12h; or `none`
     #[arg(long, value_name = "AGE", conflicts_with = "none")]
     pub max_age: Option<Limit<Age>>,
@@ -100,6 +116,11 @@ pub struct Retention {
 
     #[command(flatten)]
     pub connection: Connection,
+}
+
+/// A cluster has one topic so far.
+fn known(name: &str) -> Result<String, &'static str> {
+    if name == "default" { Ok(name.to_owned()) } else { Err("this version has only the topic `default`") }
 }
 
 /// A limit, or `none`.
@@ -167,7 +188,7 @@ pub async fn retention(args: Retention, format: Output) -> Result<ExitCode, Fail
     // The server takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
     if args.max_age == Some(Limit(Some(Age(0)))) || args.max_bytes == Some(Limit(Some(Size(0)))) {
         return Err(Failure::usage(
-            "a limit of 0 would keep no records: use `seedlog trim` to delete all records, or --none to keep all",
+            "a limit of 0 would keep no records: use `seedlog topic trim` to delete all records, or --none to keep all",
         ));
     }
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
@@ -185,9 +206,6 @@ pub async fn retention(args: Retention, format: Output) -> Result<ExitCode, Fail
         confirm(&what)?;
     }
     let text = format!("retention: {}\n", retention_text(retention));
-    if !args.none && args.max_age.is_none() && args.max_bytes.is_none() {
-        return output::result(format, &retention_json(retention), &text);
-    }
     client.set_retention(retention).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &retention_json(retention), &text)
 }
