@@ -294,8 +294,8 @@ impl Here {
                 world.event(format!("node {number} started"));
                 world.started(*number, agent.clone());
                 let ready = async {
-                    if agent.node().ready().await.is_ok() {
-                        let range = agent.node().range();
+                    if agent.node().monitor().ready().await.is_ok() {
+                        let range = agent.node().partition().range();
                         world.event(format!("node {number} is ready, with offsets {}..{}", range.0, range.1));
                         world.restarted(*number, range);
                         world.look();
@@ -307,7 +307,7 @@ impl Here {
                 // The supervisor cannot ask this itself, because the node's own clock applies only here.
                 let asked = async {
                     loop {
-                        world.says(*number, agent.node().why_not_ready(), self.plan.config.heartbeat_ms);
+                        world.says(*number, agent.node().monitor().why_not_ready(), self.plan.config.heartbeat_ms);
                         madsim::time::sleep(SAY_EVERY).await;
                     }
                 };

@@ -378,13 +378,13 @@ async fn copy_replicas(world: &World, supervisor: &Supervisor) {
         let copied = node.spawn(async move {
             let node = agent.node();
             if let Some(last) = next_offset.checked_sub(1) {
-                node.wait_for(last).await;
+                node.partition().wait_for(last).await;
             }
-            let (first_offset, next_offset) = node.range();
+            let (first_offset, next_offset) = node.partition().range();
             let mut records: Vec<Copied> = Vec::new();
             while first_offset + (records.len() as u64) < next_offset {
                 let from = first_offset + records.len() as u64;
-                let read = node.read(from, 256, 1 << 20).await.map_err(|error| error.to_string())?;
+                let read = node.partition().read(from, 256, 1 << 20).await.map_err(|error| error.to_string())?;
                 for record in read {
                     records.push(Copied::new(record)?);
                 }

@@ -333,7 +333,7 @@ impl World {
     pub fn look(&self) {
         self.look_at_the_start();
         let numbered: BTreeMap<u32, _> =
-            self.agents().iter().map(|(number, agent)| (*number, agent.node().observe())).collect();
+            self.agents().iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let nodes: Vec<_> = numbered.values().cloned().collect();
         let stepped = self.look_at_steps(&numbered);
         let mut inner = self.lock();

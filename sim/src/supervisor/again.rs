@@ -76,7 +76,7 @@ impl Supervisor {
     /// node can cope with losing that.
     pub(super) fn fill_up(&self, at: usize, free_bytes: u64) {
         let Machine { disk, number, .. } = &self.nodes[at].machine;
-        let reserved = self.world.agent(*number).map_or(0, |agent| agent.node().reserved_bytes());
+        let reserved = self.world.agent(*number).map_or(0, |agent| agent.node().monitor().reserved_bytes());
         disk.set_space_bytes(Some(disk.used_bytes() + reserved + free_bytes));
     }
 

@@ -95,7 +95,7 @@ impl Supervisor {
     /// Counts the entries that a start fetched for its repair.
     pub(super) fn see_repaired(&mut self, at: usize) {
         let agent = self.world.agent(self.nodes[at].machine.number);
-        if let Some(entries) = agent.and_then(|agent| agent.node().repaired()) {
+        if let Some(entries) = agent.and_then(|agent| agent.node().monitor().repaired()) {
             self.world.fired("repaired");
             let excused = self.nodes[at].is_excused();
             self.needed(at, excused, entries as u64);
@@ -107,7 +107,7 @@ impl Supervisor {
         for at in 0..self.nodes.len() {
             let number = self.nodes[at].machine.number;
             let Some(agent) = self.world.agent(number) else { continue };
-            let is_lost = agent.node().is_tail_lost();
+            let is_lost = agent.node().monitor().is_tail_lost();
             let was_lost = std::mem::replace(&mut self.nodes[at].tail_lost, is_lost);
             if is_lost != was_lost {
                 self.world.event(format!(
@@ -116,7 +116,7 @@ impl Supervisor {
                 ));
                 self.world.fired(if is_lost { "tail_lost" } else { "tail_recovered" });
             }
-            let repairs = agent.node().live_repairs();
+            let repairs = agent.node().monitor().live_repairs();
             let before = std::mem::replace(&mut self.nodes[at].repairs, repairs);
             if repairs.segments > before.segments {
                 self.world.fired("live_repaired");

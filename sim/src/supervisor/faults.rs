@@ -271,7 +271,7 @@ impl Supervisor {
                 let (world, under_way) = (self.world.clone(), self.transfers.clone());
                 // The transfer may fail or come too late; the checks must hold in both cases.
                 drop(handle.spawn(async move {
-                    let transferred = agent.node().transfer_leader(Some(node_id)).await;
+                    let transferred = agent.node().membership().transfer_leader(Some(node_id)).await;
                     if was_down && lives.load(Ordering::Relaxed) == life {
                         world.fired("transfer_to_a_dead_node");
                         see_refused(&world, to, &transferred);

@@ -57,7 +57,7 @@ impl Supervisor {
         let Some(agent) = self.world.agent(machine.number) else { return };
         self.world.fired("lost_writes");
         let (files, life) = (files(&machine.disk), machine.life());
-        let last = agent.node().observe().last;
+        let last = agent.node().monitor().observe().last;
         let until_ns = now_ns() + for_ms * 1_000_000;
         self.lose_writes(Earlier { at, life, files, last, until_ns, down_ms, seed, what });
     }
@@ -94,9 +94,9 @@ impl Supervisor {
     fn may_lose(&self, earlier: &Earlier) -> Option<(u32, u64, EntryId)> {
         self.untouched()?;
         let (leader, leading) = self.world.leader()?;
-        let leading = leading.node().observe();
+        let leading = leading.node().monitor().observe();
         let Machine { disk, number, .. } = &self.nodes[earlier.at].machine;
-        let seen = self.world.agent(*number)?.node().observe();
+        let seen = self.world.agent(*number)?.node().monitor().observe();
         let matched = leading.matched.get(&seen.node_id).copied()?;
         let has_old_release = self.world.lock().has_old_release();
         let has_its_word = if earlier.what.is_some() { matched >= seen.last } else { matched > earlier.last };
@@ -105,7 +105,7 @@ impl Supervisor {
         }
         let last = seen.last?;
         let others = self.world.agents().into_iter().filter(|(other, _)| other != number);
-        let seen_of_others = others.map(|(_, agent)| agent.node().observe());
+        let seen_of_others = others.map(|(_, agent)| agent.node().monitor().observe());
         let has_all = seen_of_others.filter(|other| other.durable_end > last.index && other.committed >= Some(last));
         // The node would not start without any segment.
         if earlier.what == Some(Damage::Lost) && newest_store(disk)? == first_store(disk)? {
@@ -120,10 +120,10 @@ impl Supervisor {
         let number = self.nodes[at].machine.number;
         let Some(agent) = self.world.agent(number) else { return };
         let node = agent.node();
-        let seen = node.observe();
-        if node.silently_lost_entries() > 0 {
+        let seen = node.monitor().observe();
+        if node.monitor().silently_lost_entries() > 0 {
             self.world.fired("lost_writes_noticed");
-        } else if node.is_tail_lost() || node.repaired().is_some() {
+        } else if node.monitor().is_tail_lost() || node.monitor().repaired().is_some() {
             self.world.fired("end_repaired");
         } else if seen.last < Some(last) || seen.durable_end <= last.index {
             return;

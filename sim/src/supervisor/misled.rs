@@ -63,7 +63,7 @@ impl Supervisor {
     /// Damages a follower of the new leader: it loses the segment with the committed entries that replace the first
     /// leader's last entries.
     fn lose_what_was_outvoted(&mut self, misleading: &mut Misleading) -> Option<usize> {
-        let last = self.world.agent(misleading.number)?.node().observe().last?;
+        let last = self.world.agent(misleading.number)?.node().monitor().observe().last?;
         let (leader, _) = self.world.leader().filter(|(leader, _)| *leader != misleading.number)?;
         if !misleading.filled {
             misleading.filled = true;

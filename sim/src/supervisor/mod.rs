@@ -379,7 +379,7 @@ impl Supervisor {
         let state = |node: &Watched| {
             let number = node.machine.number;
             let Some(agent) = self.world.agent(number) else { return format!("node {number} is down") };
-            let (node_id, seen) = (agent.identity().node_id, agent.node().observe());
+            let (node_id, seen) = (agent.identity().node_id, agent.node().monitor().observe());
             let serves = if self.world.serves(number) { "serves" } else { "does not serve" };
             let stopping = if node.stopping.is_some() { ", stops" } else { "" };
             let short = |ids: &[u64]| ids.iter().map(|id| format!("{:04x}", id >> 48)).collect::<Vec<_>>().join(" ");

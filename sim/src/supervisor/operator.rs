@@ -46,7 +46,7 @@ impl Supervisor {
         let world = self.world.clone();
         // The request may be refused, or come after the autopilot's; the checks must hold in all cases.
         drop(handle.spawn(async move {
-            if agent.node().replace_member(old, new, Some(peer)).await.is_ok() {
+            if agent.node().membership().replace_member(old, new, Some(peer)).await.is_ok() {
                 world.fired("replaced_by_an_operator");
             }
         }));

@@ -78,9 +78,9 @@ impl Supervisor {
             // A trim removes whole segments, so new records must fill the segment with these entries, and the next one.
             let bytes = self.plan.config.segment_bytes_max as usize;
             drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, asked, bytes)));
-            node.status().last_index.unwrap_or(0)
+            node.monitor().status().last_index.unwrap_or(0)
         });
-        let (seen, (_, next)) = (node.observe(), node.range());
+        let (seen, (_, next)) = (node.monitor().observe(), node.partition().range());
         if seen.purged.is_some_and(|purged| purged.index >= last_index) {
             self.world.fired("overtaken_and_trimmed");
             return true;

@@ -24,7 +24,7 @@ impl Supervisor {
             self.world.whole_since().filter(|_| writes)?;
             return Some(self.world.lock().history.acked_next_offset());
         }
-        let leader = self.world.leader()?.1.node().observe();
+        let leader = self.world.leader()?.1.node().monitor().observe();
         let must_commit = leader.committed < leader.last && disturbed.iter().all(|node| !node.stalled);
         leader.committed.filter(|_| must_commit).map(|committed| committed.index)
     }

@@ -34,7 +34,8 @@ pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: us
 pub async fn trim(world: World, number: u32, machine: NodeId, first_offset: u64) {
     let (Some(agent), Some(node)) = (world.agent(number), Handle::current().get_node(machine)) else { return };
     // Runs on the node's machine and ends if the machine goes down.
-    let trim = node.spawn(async move { agent.node().trim(first_offset).await.map_err(|error| error.to_string()) });
+    let trim =
+        node.spawn(async move { agent.node().partition().trim(first_offset).await.map_err(|error| error.to_string()) });
     let trim = async {
         match madsim::time::timeout(PATIENCE, trim).await {
             Ok(Ok(trimmed)) => trimmed,
