@@ -66,6 +66,8 @@ fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
     const VARINT: u64 = 0;
     const FIXED_64: u64 = 1;
     const WITH_LENGTH: u64 = 2;
+    const GROUP_START: u64 = 3;
+    const GROUP_END: u64 = 4;
     const FIXED_32: u64 = 5;
     let Some((here, deeper)) = nested_bytes.split_first() else { return 0 };
     let mut bytes: usize = 0;
@@ -75,6 +77,8 @@ fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
                 Ok(_) => 0,
                 Err(_) => break,
             },
+            // The decoder skips an unknown group, and goes on behind it.
+            GROUP_START | GROUP_END => 0,
             FIXED_64 => 8,
             FIXED_32 => 4,
             WITH_LENGTH => match prost::encoding::decode_varint(&mut message) {
@@ -114,5 +118,10 @@ mod tests {
         let record = Record { value: vec![7; 60].into(), key: "key".into(), ..Record::default() };
         assert!(counted(vec![record; 4_096]) < FIELDS_BYTES_MAX / 2);
         assert!(counted(vec![Record::default(); 4 << 20]) > FIELDS_BYTES_MAX);
+    }
+
+    #[test]
+    fn records_behind_an_unknown_group_count() {
+        assert_eq!(fields_bytes(&[0x7b, 0x7c, 0x1a, 0, 0x1a, 0], &NESTED_BYTES), 512);
     }
 }

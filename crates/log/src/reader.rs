@@ -162,6 +162,12 @@ impl Reader {
         Ok(closed.iter().map(|segment| segment.bytes).sum::<u64>() + table.active.bytes()?)
     }
 
+    /// The position of the last entry in the newest segment, according to the index. Reads no file.
+    pub fn active_bytes(&self) -> u64 {
+        let active = &self.segments.table().active;
+        active.written().checked_sub(1).map_or(0, |last| active.index.get(last).position)
+    }
+
     pub fn segments(&self) -> usize {
         self.segments.table().segments.len()
     }

@@ -108,8 +108,14 @@ impl Node {
 
         let freed = watch::channel(0).0;
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
-        let freeing =
-            trim::follow(raft.clone(), storage.log.clone(), snapshot, storage.progress.clone(), freed.clone());
+        let freeing = trim::follow(
+            raft.clone(),
+            storage.log.clone(),
+            snapshot,
+            storage.progress.clone(),
+            freed.clone(),
+            config.log.segment_bytes_max,
+        );
         spawn_until_stopped(&stop, freeing);
         let (ended_calls, calls) = EndedCalls::new(config.tracer.clone());
         let pristine = past.is_empty() && !config.bootstrap;

@@ -41,14 +41,22 @@ pub async fn follow(
     snapshot: CurrentSnapshot,
     progress: Progress,
     freed: watch::Sender<u64>,
+    segment_bytes_max: u64,
 ) {
+    // The newest segment may take all the space of a small disk. Only a closed segment can go.
+    let is_worth_closing = |applied: &Applied| {
+        applied.first_offset == applied.next_offset
+            && store.reader().active_bytes() >= (segment_bytes_max / 2).min(1 << 20)
+    };
     let (mut done, mut checked_index) = (0, 0);
     loop {
         // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
         // batches.
         let has_work = |applied: &Applied| {
             let can_purge = |last: EntryId| {
-                last.index > checked_index && store.reader().can_purge(checked_index, applied.first_offset, last.index)
+                last.index > checked_index
+                    && (is_worth_closing(applied)
+                        || store.reader().can_purge(checked_index, applied.first_offset, last.index))
             };
             applied.first_offset > done || applied.last.is_some_and(can_purge)
         };
@@ -60,6 +68,9 @@ pub async fn follow(
         select! {
             () = store.durable(index) => {}
             () = ended => return,
+        }
+        if is_worth_closing(&applied) {
+            store.close_segment(index).await;
         }
         let chosen = store.checkpoint_for_trim(applied.first_offset, index).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot remove the trimmed segments; the next trim tries again");

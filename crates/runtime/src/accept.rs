@@ -17,6 +17,8 @@ use tokio::sync::Notify;
 
 /// A connection must send the beginning of its first request within this time.
 pub const FIRST_REQUEST_DEADLINE: Duration = Duration::from_secs(30);
+/// The buffers of an idle connection.
+const CONNECTION_BYTES: usize = 96 << 10;
 /// Connections leave a quarter of the file descriptors, and so many more.
 const FILES_KEPT: u64 = 24;
 /// The kernel takes no more bytes from the node while so many wait for the client. Its buffers count for the limit of
@@ -37,13 +39,6 @@ static SILENT: AtomicU64 = AtomicU64::new(0);
 static FAILED: AtomicU64 = AtomicU64::new(0);
 static FLOODING: AtomicU64 = AtomicU64::new(0);
 static WARNED: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
-
-/// A port of the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Port {
-    Grpc,
-    Http,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionCounts {
@@ -74,13 +69,9 @@ pub struct OpenConnection {
 }
 
 impl OpenConnection {
-    pub(crate) fn new(port: Port) -> OpenConnection {
+    pub(crate) fn new() -> OpenConnection {
         OPEN.fetch_add(1, Ordering::Relaxed);
-        let bytes = match port {
-            Port::Grpc => 96 << 10,
-            Port::Http => 48 << 10,
-        };
-        OpenConnection { buffers: accounts().open().charge(bytes) }
+        OpenConnection { buffers: accounts().open().charge(CONNECTION_BYTES) }
     }
 
     pub fn account(&self) -> &Account {
@@ -107,7 +98,7 @@ impl Drop for OpenConnection {
 }
 
 /// Returns the next connection. Closes connections that are too many, and continues after errors.
-pub async fn accept(listener: &TcpListener, port: Port) -> (TcpStream, OpenConnection) {
+pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
     loop {
         let files_max = open_files_max().unwrap_or(u64::MAX);
         let max = (files_max - files_max / 4).saturating_sub(FILES_KEPT).max(8);
@@ -124,7 +115,7 @@ pub async fn accept(listener: &TcpListener, port: Port) -> (TcpStream, OpenConne
                 let _ = socket.set_nodelay(true);
                 #[cfg(target_os = "linux")]
                 let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-                return (socket, OpenConnection::new(port));
+                return (socket, OpenConnection::new());
             }
             // The client has closed the connection already.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}

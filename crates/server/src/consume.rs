@@ -124,6 +124,9 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<(Vec<Record>, Charge), ApiError> {
         let records_max = if buggify!("few_records") { 1 } else { records_max };
+        // A read past the end asks the leader, and must not delay the other reads of the connection.
+        let _turn =
+            if from < self.partition.range().1 { self.service.caller().account.begin_read().await } else { None };
         let kept =
             self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.service.read_error(error))?;
         let (mut records, mut bytes, mut elements) = (Vec::with_capacity(kept.len()), 0, 0);

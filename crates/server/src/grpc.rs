@@ -4,7 +4,7 @@ use crate::backup::backup;
 use crate::call::{self, Call, Method};
 use crate::consume_stream::consume_stream;
 use crate::leader_hint;
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
 use crate::produce_stream::pump;
 use crate::scrub::scrub;
 use crate::service::Service;
@@ -45,7 +45,10 @@ pub fn add_log(services: Services, service: Service) -> Services {
             Call::begin(&service, method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
         }
     };
-    services.on_undecodable(Arc::new(undecodable)).add(log).add(AdminServer::new(grpc))
+    services
+        .on_undecodable(Arc::new(undecodable))
+        .add(log)
+        .add(AdminServer::new(grpc).max_decoding_message_size(SMALL_REQUEST_BYTES_MAX))
 }
 
 #[derive(Clone)]

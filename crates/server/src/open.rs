@@ -88,7 +88,7 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 /// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing with
 /// the log cannot make the node read records.
 pub fn guard(acl: Option<Acl>) -> Guard {
-    Arc::new(move |path, caller| rank(acl.as_ref(), path, caller).map(|rank| caller.account.promote(rank)))
+    Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
 }
 
 /// What a call of the method at `path` proves about its caller.

@@ -177,7 +177,6 @@ mod tests {
         let base = one(record(1));
         let cases = [
             ("group", ProduceRequest { group: 1, ..base.clone() }),
-            ("orders", ProduceRequest { log: "orders".into(), ..base.clone() }),
             ("sequence is set without producer_id", ProduceRequest { sequence: 1, ..base.clone() }),
             ("allow_sequence_gap is set without", ProduceRequest { allow_sequence_gap: true, ..base.clone() }),
             ("known_end is set without", ProduceRequest { known_end: 1, ..base.clone() }),

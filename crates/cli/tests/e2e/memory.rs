@@ -6,7 +6,7 @@ use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must};
 use crate::preloaded::compile;
 use crate::tls::raw::{PREFACE, frame};
-use seedlog_api::v1::{ProduceRequest, Record, log_client::LogClient};
+use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record, log_client::LogClient};
 use std::io::Write as _;
 use std::net::TcpStream;
 use tokio::task::JoinSet;
@@ -93,6 +93,15 @@ async fn readers_that_do_not_read_are_closed() {
     assert_eq!(write_at_once(&small.node.rpc, 8).await, 8);
     let _held = hold(&small.node.http, 50, b"GET /v1/tail?offset=0 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     small.holds_after(25.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_large_reads_of_one_client_wait_for_each_other() {
+    let small = Small::start();
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
+    let clients = vec![LogClient::new(seedlog_runtime::rpc::channel(&small.node.rpc).unwrap()); 100];
+    let read = async |mut client: LogClient<_>| drop(client.consume(ConsumeRequest::default()).await.unwrap());
+    clients.into_iter().map(read).collect::<JoinSet<_>>().join_all().await;
 }
 
 #[test]

@@ -34,6 +34,15 @@ fn refused_batches_leave_the_disk_without_a_further_trim_and_a_read_does_not_pas
 }
 
 #[test]
+fn a_trim_of_all_records_frees_the_newest_segment() {
+    let node = Node::start_with(&[]);
+    (0..10).for_each(|offset| assert_eq!(append_at(&node, offset), 200));
+    json_of(&node, &["topic", "trim", "default", "10", "--yes"]);
+    assert!(json_of(&node, &["topic", "describe", "default"])["bytes"].as_u64().unwrap() < 300_000);
+    assert_eq!(append_at(&node, 10), 200);
+}
+
+#[test]
 fn a_size_limit_counts_only_accepted_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(&dir, &[]);

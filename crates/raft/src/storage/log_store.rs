@@ -68,6 +68,14 @@ impl LogStore {
         let _ = end.wait_for(|end| *end > index).await;
     }
 
+    /// Closes the newest segment if it contains the entry `index`. A failure stops the node.
+    pub async fn close_segment(&self, index: u64) {
+        let (done, closed) = tokio::sync::oneshot::channel();
+        if self.send(Request::Close { index, done }).is_ok() {
+            drop(closed.await);
+        }
+    }
+
     /// The newest checkpoint on the disk that is before the trim point and covers only applied, durable entries. A
     /// checkpoint after them could contain entries that were never committed and that a pending truncation removes.
     ///

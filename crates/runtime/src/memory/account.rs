@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// Strangers are closed first while they have more than one part in so many. They keep this part, because each new
 /// connection and each health check is a stranger.
@@ -23,9 +24,10 @@ const CLOSING_MAX: Duration = Duration::from_millis(500);
 pub enum Rank {
     /// The connection has made no call that needs a permission and has it.
     Stranger,
-    Client,
     /// Another node. Raft limits what it holds, so its connection is neither counted nor closed.
     Node,
+    /// Also a node that has made a call of a client on this connection.
+    Client,
 }
 
 /// The accounts of all connections of the process.
@@ -56,6 +58,11 @@ struct Shared {
     number: u64,
     state: Mutex<State>,
     connection: AtomicWaker,
+    /// Has a permit for each read that may run.
+    reads: Semaphore,
+    /// The bytes of answers that wait for the socket.
+    unsent_bytes: AtomicUsize,
+    sent: Notify,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -89,8 +96,14 @@ impl Accounts {
     /// Opens the account of a new connection, which must call [`Account::close`] when it ends.
     pub fn open(&'static self) -> Account {
         let state = Mutex::new(State { bytes: 0, rank: Rank::Stranger, is_closed: false, active: clock::now() });
-        let shared =
-            Arc::new(Shared { number: self.opened.fetch_add(1, Relaxed), state, connection: AtomicWaker::new() });
+        let shared = Arc::new(Shared {
+            number: self.opened.fetch_add(1, Relaxed),
+            state,
+            connection: AtomicWaker::new(),
+            reads: Semaphore::new(Budget::current().reads()),
+            unsent_bytes: 0.into(),
+            sent: Notify::new(),
+        });
         lock(&self.open).insert(shared.number, shared.clone());
         Account(Some((self, shared)))
     }
@@ -168,6 +181,29 @@ impl Account {
         let mut charge = Charge { account: self.clone(), bytes: 0 };
         charge.set(bytes);
         charge
+    }
+
+    /// Returns when the connection may read records for a further answer. While memory is scarce, a client must first
+    /// take its earlier answers. One that takes nothing for a second goes on, and is closed if its answers pile up.
+    pub async fn begin_read(&self) -> Option<SemaphorePermit<'_>> {
+        let (all, shared) = self.0.as_ref()?;
+        let permit = shared.reads.acquire().await.ok();
+        loop {
+            let sent = shared.sent.notified();
+            let waits = all.bytes() > all.bytes_max / 4 && shared.unsent_bytes.load(Relaxed) > all.bytes_max / 16;
+            if !waits || clock::timeout(Duration::from_secs(1), sent).await.is_err() {
+                return permit;
+            }
+        }
+    }
+
+    /// Notes that so many bytes of answers more, or fewer, wait for the socket.
+    pub fn add_unsent(&self, bytes: isize) {
+        if let Some((all, shared)) = &self.0
+            && shared.unsent_bytes.fetch_add(bytes as usize, Relaxed) > all.bytes_max / 16
+        {
+            shared.sent.notify_waiters();
+        }
     }
 
     /// Raises the rank of the connection to at least `rank`.

@@ -1,13 +1,11 @@
 //! [`Answer`]: the body of an answer. Counts its bytes until the socket has taken them.
 
 use super::Charge;
+use super::transport::FRAME_BYTES;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-
-/// What the HTTP/2 library needs for each frame in its queue.
-const FRAME_BYTES: usize = 512;
 
 pub struct Answer<B> {
     body: B,
@@ -20,7 +18,13 @@ pub struct Answer<B> {
 /// The bytes of a frame, which the connection drops when it has sent them.
 struct Unsent {
     bytes: Bytes,
-    _charge: Charge,
+    charge: Charge,
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.charge.account().add_unsent(-self.bytes.len().cast_signed());
+    }
 }
 
 impl AsRef<[u8]> for Unsent {
@@ -51,7 +55,8 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
             if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {
                 call.set(call.bytes() + bytes.len() - std::mem::replace(largest, bytes.len()));
             }
-            Bytes::from_owner(Unsent { _charge: call.account().charge(FRAME_BYTES + bytes.len()), bytes })
+            call.account().add_unsent(bytes.len().cast_signed());
+            Bytes::from_owner(Unsent { charge: call.account().charge(FRAME_BYTES + bytes.len()), bytes })
         };
         Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(counted))))
     }

@@ -8,6 +8,8 @@ use tonic::codegen::http::Request;
 const CALL_BYTES: usize = 24 << 10;
 /// The head of an answer that waits for the socket, with the state of its stream.
 const HEAD_BYTES: usize = 2 << 10;
+/// What the HTTP/2 library needs for each frame in its queues.
+pub(super) const FRAME_BYTES: usize = 512;
 /// The charge changes in steps of this size, so that small calls do not change it at all.
 const STEP_BYTES: usize = 16 << 10;
 
@@ -33,6 +35,7 @@ struct Queued {
     calls_behind: usize,
     /// The calls since the socket last took all bytes. The library keeps the heads of their answers.
     unsent_heads: usize,
+    frames: DataFrames,
     charge: Charge,
 }
 
@@ -41,8 +44,8 @@ impl Transport {
         Transport(Arc::new(Mutex::new(Queued { charge: account.charge(0), ..Queued::default() })))
     }
 
-    pub fn received(&self, bytes: usize) {
-        self.change(|queued| queued.unread_bytes += bytes);
+    pub fn received(&self, bytes: &[u8]) {
+        self.change(|queued| queued.unread_bytes += bytes.len() + FRAME_BYTES * queued.frames.count(bytes));
     }
 
     pub fn answered(&self) {
@@ -58,11 +61,11 @@ impl Transport {
         });
     }
 
-    /// A call has read `bytes` bytes. `behind` says whether it may have unread bytes, before and after this read.
-    pub(super) fn read(&self, bytes: usize, behind: [bool; 2]) {
+    /// A call has read a frame of this length, or none. `behind`: whether it may have unread bytes, before and after.
+    pub(super) fn read(&self, frame: Option<usize>, behind: [bool; 2]) {
         self.change(|queued| {
             queued.calls_behind = queued.calls_behind + usize::from(behind[1]) - usize::from(behind[0]);
-            queued.unread_bytes = queued.unread_bytes.saturating_sub(bytes);
+            queued.unread_bytes = queued.unread_bytes.saturating_sub(frame.map_or(0, |bytes| FRAME_BYTES + bytes));
         });
     }
 
@@ -71,5 +74,51 @@ impl Transport {
         change(&mut queued);
         let bytes = queued.unread_bytes + queued.unsent_heads * HEAD_BYTES;
         queued.charge.set(bytes / STEP_BYTES * STEP_BYTES);
+    }
+}
+
+/// Finds the DATA frames in the bytes of a client. Source: RFC 9113, sections 3.4 and 4.1.
+#[derive(Default)]
+struct DataFrames {
+    head: Vec<u8>,
+    /// The bytes before the next head.
+    skipped: usize,
+    has_begun: bool,
+}
+
+impl DataFrames {
+    /// How many frames begin in these next bytes.
+    fn count(&mut self, mut bytes: &[u8]) -> usize {
+        const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+        let mut frames = 0;
+        loop {
+            let skipped = self.skipped.min(bytes.len());
+            (bytes, self.skipped) = (&bytes[skipped..], self.skipped - skipped);
+            let (head, rest) = bytes.split_at(bytes.len().min(9 - self.head.len()));
+            self.head.extend_from_slice(head);
+            let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return frames };
+            self.skipped = match std::mem::replace(&mut self.has_begun, true) {
+                true => u32::from_be_bytes([0, a, b, c]) as usize,
+                // HTTP/1 has no frames.
+                false => PREFACE.strip_prefix(&self.head[..]).map_or(usize::MAX, <[u8]>::len),
+            };
+            (frames, bytes) = (frames + usize::from(kind == 0), rest);
+            self.head.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_data_frame_counts_once_however_its_bytes_arrive() {
+        let frame = |kind| [0, 0, 1, kind, 0, 0, 0, 0, 1, 0];
+        let bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(0), &frame(1), &frame(0)].concat();
+        for step in 1..=bytes.len() {
+            let mut frames = DataFrames::default();
+            assert_eq!(bytes.chunks(step).map(|part| frames.count(part)).sum::<usize>(), 2);
+        }
     }
 }

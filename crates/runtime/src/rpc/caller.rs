@@ -1,6 +1,6 @@
 //! The caller of a gRPC or HTTP request, and the certificate that it showed.
 
-use crate::memory::Account;
+use crate::memory::{Account, Rank};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -28,4 +28,5 @@ pub struct Identity {
 }
 
 /// Decides whether a caller may call the method at this path, `/SERVICE/METHOD`. The service itself may check more.
-pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<(), tonic::Status> + Send + Sync>;
+/// Returns what the call proves about the caller.
+pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<Rank, tonic::Status> + Send + Sync>;

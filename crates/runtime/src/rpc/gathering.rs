@@ -74,7 +74,7 @@ impl AsyncRead for Gathering {
         let before = into.filled().len();
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
         if read.is_ready() {
-            gathering.transport.received(into.filled().len() - before);
+            gathering.transport.received(&into.filled()[before..]);
         }
         if gathering.awaited > 0 {
             gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);
@@ -147,7 +147,7 @@ fn says_calm_down(mut frames: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accept::Port;
+
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
 
@@ -155,7 +155,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
         let near = Socket::Plain(near.unwrap());
-        (Gathering::new(near, OpenConnection::new(Port::Grpc), Caller::default()), far.unwrap().0)
+        (Gathering::new(near, OpenConnection::new(), Caller::default()), far.unwrap().0)
     }
 
     #[tokio::test]

@@ -5,7 +5,7 @@ use super::gathering::Gathering;
 use super::socket::Socket;
 use super::undecodable::Blaming;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, OnUndecodable, Refusal};
-use crate::accept::{Port, accept};
+use crate::accept::accept;
 use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes};
 use crate::tls::{Handshakes, ServerTls};
 use crate::{clock, watch};
@@ -112,14 +112,11 @@ impl Services {
         Services { routes: self.routes.add_service(service), ..self }
     }
 
-    /// Asks the guard, which also sets the rank of the connection. Without a guard, every caller is a client.
-    fn admit(&self, path: &str, caller: &Caller) -> Result<(), Status> {
-        match &self.guard {
-            Some(guard) => guard(path, caller)?,
-            None => caller.account.promote(Rank::Client),
-        }
+    /// Asks the guard. Without a guard, every caller is a client.
+    fn admit(&self, path: &str, caller: &Caller) -> Result<Rank, Status> {
+        let rank = self.guard.as_ref().map_or(Ok(Rank::Client), |guard| guard(path, caller))?;
         let name = path.split('/').nth(1).unwrap_or_default();
-        self.refusal.as_ref().filter(|_| !self.names.contains(name)).map_or(Ok(()), |refusal| Err(refusal()))
+        self.refusal.as_ref().filter(|_| !self.names.contains(name)).map_or(Ok(rank), |refusal| Err(refusal()))
     }
 }
 
@@ -149,19 +146,23 @@ impl Service<Request<Body>> for Current {
         let is_grpc = |content_type: &[u8]| content_type.starts_with(b"application/grpc");
         let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|given| is_grpc(given.as_bytes()));
         let (services, http) = (self.services.borrow(), self.http.as_ref().filter(|_| !is_grpc));
-        if http.is_none()
-            && let Err(refused) = services.admit(request.uri().path(), &caller)
-        {
-            transport.answered();
-            return ready(Ok(refused.into_http())).boxed();
-        }
+        let admitted = if http.is_some() { Ok(Rank::Stranger) } else { services.admit(request.uri().path(), &caller) };
+        let rank = match admitted {
+            Ok(Rank::Stranger) if account.rank() == Rank::Node => Rank::Client,
+            Ok(rank) => rank,
+            Err(refused) => {
+                transport.answered();
+                return ready(Ok(refused.into_http())).boxed();
+            }
+        };
+        account.promote(rank);
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
         let reservation = Arc::default();
         let counted = |body| memory::Request::new(body, transport.clone());
         let answered = match http {
             Some(http) => http(request.map(counted).map(Body::new)).map(Ok).boxed(),
-            None if account.rank() == Rank::Node => return services.routes.clone().call(request).boxed(),
+            None if rank == Rank::Node => return services.routes.clone().call(request).boxed(),
             None => {
                 let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
                 let messages = |body| counted(body).of_messages(&account, &reservation, refuse);
@@ -188,7 +189,7 @@ impl Incoming {
     async fn next(&mut self) -> Gathering {
         match self {
             Incoming::Plain(listener) => {
-                let (socket, connection) = accept(listener, Port::Grpc).await;
+                let (socket, connection) = accept(listener).await;
                 let caller = Caller { address: socket.peer_addr().ok(), ..Caller::default() };
                 Gathering::new(Socket::Plain(socket), connection, caller)
             }

@@ -4,7 +4,7 @@ use super::ServerTls;
 use super::explain::to_server;
 use super::plaintext::speaks_tls;
 use super::refusal::Refusal;
-use crate::accept::{OpenConnection, Port, accept, warn};
+use crate::accept::{OpenConnection, accept, warn};
 use crate::clock;
 use crate::rpc::Identity;
 use rustls::server::Acceptor;
@@ -58,7 +58,7 @@ impl Handshakes {
                 Some(done) = self.running.join_next() => if let Ok(Some(accepted)) = done {
                     return accepted;
                 },
-                (socket, connection) = accept(&self.listener, Port::Grpc) => self.begin(socket, connection),
+                (socket, connection) = accept(&self.listener) => self.begin(socket, connection),
             }
         }
     }

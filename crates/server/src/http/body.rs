@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
-use seedlog_api::{ApiError, ELEMENTS_MAX};
+use seedlog_api::ApiError;
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::{RESERVED_FROM_BYTES, Reservation, reservations};
 use seedlog_runtime::text::without_bom;
@@ -79,12 +79,6 @@ async fn collect(body: Body, announced: Option<u64>, service: &Service) -> Resul
         whole.bytes.extend_from_slice(&chunk);
     }
     whole.reservation.iter().for_each(Reservation::arrived);
-    // The smallest object, with its comma, has three bytes.
-    let objects = if whole.bytes.len() > 3 * ELEMENTS_MAX { inner_objects(&whole.bytes) } else { 0 };
-    if objects > ELEMENTS_MAX {
-        let what = format!("the request has {objects} records and headers, the limit is {ELEMENTS_MAX}");
-        return Err(ApiError::Malformed { what }.into());
-    }
     Ok(Bytes::from_owner(whole))
 }
 
@@ -97,21 +91,6 @@ impl AsRef<[u8]> for Reserved {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
-}
-
-/// The number of objects inside a JSON object.
-fn inner_objects(json: &[u8]) -> usize {
-    let (mut objects, mut in_string, mut is_escaped) = (0_usize, false, false);
-    for byte in json {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => in_string = !in_string,
-            b'{' if !in_string => objects += 1,
-            _ => {}
-        }
-    }
-    objects.saturating_sub(1)
 }
 
 /// Whether the request has no body, by its headers. Reads nothing.
@@ -215,10 +194,5 @@ pub mod tests {
             }
             BadBody::Field { field, .. } => !field.is_empty() && message.starts_with(field.as_str()),
         }
-    }
-
-    #[test]
-    fn braces_in_strings_are_no_objects() {
-        assert_eq!(super::inner_objects(br#"{"records":[{"value_text":"{\"{\\"},{"headers":[{}]}]}"#), 3);
     }
 }

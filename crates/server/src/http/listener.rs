@@ -14,7 +14,7 @@ use axum::http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Port, accept};
+use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
 use seedlog_runtime::memory::{Answer, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
@@ -70,7 +70,7 @@ impl HttpListener {
         loop {
             let accepted = seedlog_runtime::select! {
                 () = stopping.wait() => break,
-                accepted = accept(&self.listener, Port::Http) => accepted,
+                accepted = accept(&self.listener) => accepted,
             };
             while connections.try_join_next().is_some() {}
             connections.spawn(serve_connection(accepted, stage.clone(), self.hosts.clone(), stopping.clone()));

@@ -16,6 +16,7 @@ mod failure;
 pub mod fuzzing;
 mod health;
 mod hosts;
+mod large_body;
 mod listener;
 mod metrics;
 mod openapi;

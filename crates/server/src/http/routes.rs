@@ -3,6 +3,7 @@
 use super::body::{self, NO_BODY};
 use super::failure::Failure;
 use super::hosts::Hosts;
+use super::large_body;
 use super::query::Query;
 use super::{activity, admin, answer, chapter_1, diagnose, events, health, metrics, openapi, page, records, servers};
 use crate::call::{self, Call};
@@ -188,6 +189,8 @@ async fn serve(
         false if body::is_empty(&body) => NO_BODY,
         false => return Err(Failure::BodyUnasked { path: parts.uri.path().to_owned() }),
     };
+    large_body::check(&body, matches!(endpoint, Endpoint::Produce | Endpoint::ProduceOne))
+        .map_err(|what| ApiError::Malformed { what })?;
     let wait = records::wait(&query, service.limits());
     if !wait.is_zero() {
         call.iter_mut().for_each(Call::waits);

@@ -1,0 +1,64 @@
+//! Refuses a JSON body whose parsing would take much more memory than its bytes: one with very many objects, or with a
+//! long string in a wrong place, which the parser would repeat in its error.
+
+use crate::limits::SMALL_REQUEST_BYTES_MAX as SMALL;
+use seedlog_api::ELEMENTS_MAX;
+
+/// The fields whose strings may be long.
+const LONG: [&[u8]; 5] = [b"value", b"value_text", b"key", b"key_text", b"name"];
+
+/// # Errors
+/// A text with the value and its limit.
+pub fn check(json: &[u8], has_records: bool) -> Result<(), String> {
+    match json.len() {
+        ..=SMALL => return Ok(()),
+        bytes if !has_records => return Err(format!("the body has {bytes} bytes, the limit for this path is {SMALL}")),
+        _ => {}
+    }
+    let (mut objects, mut at, mut field) = (0_usize, 0, &b""[..]);
+    while let Some(byte) = json.get(at) {
+        at += 1;
+        objects += usize::from(*byte == b'{');
+        if *byte == b'"' {
+            let string = string(&json[at..]);
+            let bytes = string.len();
+            if bytes > SMALL && !LONG.iter().any(|long| long.eq_ignore_ascii_case(field)) {
+                return Err(format!("the string at byte {at} has {bytes} bytes, the limit in this place is {SMALL}"));
+            }
+            (at, field) = (at + bytes + 1, string);
+        }
+    }
+    match objects.saturating_sub(1) {
+        ..=ELEMENTS_MAX => Ok(()),
+        inner => Err(format!("the request has {inner} records and headers, the limit is {ELEMENTS_MAX}")),
+    }
+}
+
+/// The bytes before the quote that ends a string.
+fn string(json: &[u8]) -> &[u8] {
+    let mut end = 0;
+    while end < json.len() && json[end] != b'"' {
+        end += if json[end] == b'\\' { 2 } else { 1 };
+    }
+    &json[..end.min(json.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_bytes_of_records_may_be_long() {
+        let long = r#"{\"{\\"#.repeat(SMALL);
+        let record = format!(r#"{{"record":{{"value_text":"{long}"}}}}"#);
+        assert_eq!(check(record.as_bytes(), true), Ok(()));
+        let cases = [
+            (record, false, "for this path is 65536"),
+            (format!(r#"{{"records":"{long}"}}"#), true, "at byte 12 has 393216 bytes"),
+            (format!(r#"{{"records":[{}{{}}]}}"#, "{},".repeat(ELEMENTS_MAX)), true, "65537 records"),
+        ];
+        for (body, has_records, said) in cases {
+            assert!(check(body.as_bytes(), has_records).unwrap_err().contains(said), "{said}");
+        }
+    }
+}
