@@ -132,13 +132,8 @@ pub struct Copied {
 }
 
 impl Copied {
-    /// # Errors
-    /// If the bytes are no record.
-    pub fn new(record: seedlog_log::Record) -> Result<Copied, String> {
-        let seedlog_log::Record { offset, term, append_time_ms, bytes } = record;
-        let record = seedlog_api::with_position(bytes, offset, term, append_time_ms);
-        let record = record.map_err(|error| format!("offset {offset}: {error}"))?;
-        Ok(Copied { offset, term, append_time_ms: record.append_time_ms, value: record.value.to_vec() })
+    pub fn new(seedlog_log::Value { offset, term, append_time_ms, bytes }: seedlog_log::Value) -> Copied {
+        Copied { offset, term, append_time_ms: append_time_ms as i64, value: bytes.to_vec() }
     }
 }
 

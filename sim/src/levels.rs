@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn an_entry_a_forwarded_command_and_a_snapshot_of_the_next_version_are_noticed() {
-        let next = FeatureLevel(2);
+        let next = FeatureLevel::SUPPORTED;
         let payload = Command::Next.encode();
         let entry = raft::Entry { kind: raft::Kind::Command.into(), payload: payload.clone(), ..Default::default() };
         let mut checkpoint = Checkpoint::default();

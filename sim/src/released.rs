@@ -87,6 +87,7 @@ mod tests {
         let said = |headers: Vec<Header>, origins| ConsumeResponse {
             record: Some(record(headers.clone(), origins)),
             records: vec![record(headers, Vec::new())],
+            batches: Vec::new(),
         };
         let whole = said(vec![header(b"w"), header(b"x")], vec![Default::default()]);
         let left = known(&consumed, &whole.encode_to_vec()).unwrap().unwrap();

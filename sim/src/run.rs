@@ -385,8 +385,8 @@ async fn copy_replicas(world: &World, supervisor: &Supervisor) {
             while first_offset + (records.len() as u64) < next_offset {
                 let from = first_offset + records.len() as u64;
                 let read = node.partition().read(from, 256, 1 << 20).await.map_err(|error| error.to_string())?;
-                for record in read {
-                    records.push(Copied::new(record)?);
+                for record in seedlog_log::values(&read, from) {
+                    records.push(Copied::new(record));
                 }
             }
             Ok::<_, String>(Replica { owner: format!("node {number}"), first_offset, records })

@@ -307,8 +307,8 @@ mod tests {
             cluster_id: 7,
             joining: true,
             version: String::new(),
-            level: 1,
-            cluster_level: 1,
+            level: 2,
+            cluster_level: 2,
         }
     }
 
@@ -356,15 +356,15 @@ mod tests {
     async fn the_leader_notes_the_level_of_each_member_and_adds_no_node_that_is_too_old() {
         let now = clock::now();
         let (mut status, mut seen) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
-        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: FeatureLevel(2) });
-        seen.others.get_mut(&2).unwrap().member.level = 2;
+        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: FeatureLevel(3) });
+        seen.others.get_mut(&2).unwrap().member.level = 3;
         assert_eq!(decide(&status, &seen, now, HOUR), noted(2));
-        status.members[1].level = FeatureLevel(2);
-        seen.me.level = 2;
+        status.members[1].level = FeatureLevel(3);
+        seen.me.level = 3;
         assert_eq!(decide(&status, &seen, now, HOUR), noted(1));
-        status.members[0].level = FeatureLevel(2);
+        status.members[0].level = FeatureLevel(3);
         assert_eq!(decide(&status, &seen, now, HOUR), Some(Change::AddLearner(member(3))));
-        status.level = FeatureLevel(2);
+        status.level = FeatureLevel(3);
         assert_eq!(decide(&status, &seen, now, HOUR), None);
     }
 

@@ -75,8 +75,8 @@ pub async fn tell_level(node: Node, gossip: Gossip) {
     }
 }
 
-/// Stops a node that wants to join and is too old for the cluster. A member learns this from its leader, and not from
-/// gossip.
+/// Stops a node that wants to join and is too old or too new for the cluster. A member learns this from its leader, and
+/// not from gossip.
 pub async fn follow_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
         let levels = {
@@ -84,6 +84,10 @@ pub async fn follow_cluster_level(node: Node, cluster_id: u128, mut seen: watch:
             let ours = members.others.values().filter(|known| known.member.cluster_id == cluster_id);
             ours.map(|known| known.member.cluster_level).max()
         };
+        if let Some(old) = levels.filter(|level| (1..FeatureLevel::FIRST.0).contains(level)) {
+            let first = FeatureLevel::FIRST;
+            return node.fail(format!("the cluster has feature level {old}, and this version needs at least {first}"));
+        }
         if node.membership().follows_level(FeatureLevel(levels.unwrap_or_default())).is_err()
             || seen.changed().await.is_err()
         {

@@ -1,4 +1,4 @@
-//! The generated code of the public API `log.v1` and of the peers' `raft.v1`, the form of a stored record, and the
+//! The generated code of the public API `log.v1` and of the peers' `raft.v1`, the conversion of records, and the
 //! table of all errors.
 
 #[cfg(not(madsim))]
@@ -20,7 +20,7 @@ pub const CLUSTER: &str = "seedlog-cluster";
 /// calls.
 pub const REFUSAL: &str = "seedlog-refusal-bin";
 
-pub use record::{record_bytes, stored, with_position};
+pub use record::{DECOMPRESSED_BYTES_MAX, encode, is_field, record_bytes};
 
 /// The package `log.v1`: its messages, [`v1::log_client::LogClient`], [`v1::log_server::Log`], and the same of `admin`.
 #[allow(clippy::all)]

@@ -1,68 +1,128 @@
-//! The form in which the log stores a record: an encoded `log.v1.Record` without offset, term and append time. A read
-//! adds these fields.
+//! Converts between `log.v1.Record` and the records of a batch.
 
-use crate::v1::Record;
+use crate::ApiError;
+use crate::v1::{Header, Origin, Record, StoredBatch};
 use bytes::Bytes;
-use prost::{DecodeError, Message};
+use prost::Message as _;
+use seedlog_records::{BadBatch, Batch, Builder, Compression};
 
-/// Encodes a client's record for the log. Drops the fields that the server sets: offset, term and append time.
-pub fn stored(record: Record) -> Bytes {
-    Record { offset: 0, term: 0, append_time_ms: 0, ..record }.encode_to_vec().into()
-}
+/// The header for `Record::type`, as a decimal number.
+const TYPE: &str = "seedlog.type";
+/// The header for one of `Record::origins`, as a protobuf message.
+const ORIGIN: &str = "seedlog.origin";
+/// No batch of a log decompresses to more.
+pub const DECOMPRESSED_BYTES_MAX: usize = 6 << 20;
 
-/// Decodes a stored record, and adds its offset, term and append time. The value is not copied: it refers to the bytes
-/// of `stored`.
+/// Encodes records without their offsets, terms and append times. A record without a timestamp gets `now_ms`.
 ///
 /// # Errors
-/// If `stored` was not made by [`stored`].
-pub fn with_position(stored: Bytes, offset: u64, term: u64, append_time_ms: u64) -> Result<Record, DecodeError> {
-    let append_time_ms = i64::try_from(append_time_ms).unwrap_or(i64::MAX);
-    Ok(Record { offset, term, append_time_ms, ..Record::decode(stored)? })
+/// If a tombstone has a value.
+pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Batch, ApiError> {
+    let mut builder = Builder::with_capacity(records.iter().map(|record| 16 + record_bytes(record)).sum());
+    for (index, record) in records.iter().enumerate() {
+        if record.tombstone && !record.value.is_empty() {
+            return Err(ApiError::Malformed { what: format!("record {index} is a tombstone, and has a value") });
+        }
+        let (time, key) = (record.timestamp_ms.unwrap_or(now_ms as i64), record.key.as_deref());
+        let value = (!record.tombstone).then_some(&record.value[..]);
+        let headers = record.headers.iter().map(|header| (&*header.name, Some(&header.value[..])));
+        if record.r#type == 0 && record.origins.is_empty() {
+            builder.push(time, key, value, headers);
+            continue;
+        }
+        let kind = (record.r#type != 0).then(|| (TYPE, record.r#type.to_string().into_bytes()));
+        let own: Vec<_> =
+            kind.into_iter().chain(record.origins.iter().map(|it| (ORIGIN, it.encode_to_vec()))).collect();
+        builder.push(time, key, value, headers.chain(own.iter().map(|(name, value)| (*name, Some(&value[..])))));
+    }
+    Ok(builder.finish(codec))
+}
+
+/// Whether the header stands for a field of `log.v1.Record`.
+pub fn is_field((name, value): seedlog_records::Header<'_>) -> bool {
+    (name == TYPE || name == ORIGIN) && value.is_some_and(|value| value.len() <= 128)
+}
+
+impl StoredBatch {
+    /// The records after the skipped ones. They refer to the bytes of the batch.
+    ///
+    /// # Errors
+    /// If the batch does not decode.
+    pub fn decode_records(&self) -> Result<Vec<Record>, BadBatch> {
+        let batch = Batch::parse(self.batch.clone())?;
+        let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
+        let mut decoded = Vec::with_capacity(crate::ELEMENTS_MAX.min(batch.count() as usize));
+        for record in records.from(self.skip) {
+            decoded.push(self.record(record?, |part| records.bytes().slice_ref(part)));
+        }
+        Ok(decoded)
+    }
+
+    /// Converts a record of this batch. `keep` copies or shares its bytes. A null value of a header becomes empty.
+    pub fn record(&self, record: seedlog_records::Record<'_>, keep: impl Fn(&[u8]) -> Bytes) -> Record {
+        let mut out = Record {
+            offset: self.first_offset + u64::from(record.index),
+            term: self.term,
+            append_time_ms: self.append_time_ms,
+            timestamp_ms: Some(record.timestamp_ms),
+            key: record.key.map(&keep),
+            value: keep(record.value.unwrap_or_default()),
+            tombstone: record.value.is_none(),
+            ..Record::default()
+        };
+        for (name, value) in record.headers {
+            let value = value.unwrap_or_default();
+            if name == TYPE
+                && let Some(kind @ 1..) = str::from_utf8(value).ok().and_then(|text| text.parse().ok())
+            {
+                out.r#type = kind;
+            } else if name == ORIGIN
+                && let Ok(origin) = Origin::decode(value)
+            {
+                out.origins.push(origin);
+            } else {
+                out.headers.push(Header { name: name.to_owned(), value: keep(value) });
+            }
+        }
+        out
+    }
+}
+
+impl From<BadBatch> for ApiError {
+    fn from(bad: BadBatch) -> ApiError {
+        ApiError::Malformed { what: bad.to_string() }
+    }
 }
 
 /// The bytes that count for the limit of one record: only those that the client chose.
 pub fn record_bytes(record: &Record) -> usize {
     let headers: usize = record.headers.iter().map(|header| header.name.len() + header.value.len()).sum();
-    record.value.len() + record.key.len() + headers
+    record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::v1::Header;
-
-    fn record() -> Record {
-        Record {
-            value: "value".into(),
-            r#type: 3,
-            key: "key".into(),
-            headers: vec![Header { name: "trace".into(), value: "7".into() }],
-            timestamp_ms: Some(-5),
-            ..Default::default()
-        }
-    }
 
     #[test]
-    fn a_record_comes_back_as_it_was_sent_with_its_place() {
-        let read = with_position(stored(record()), 10, 2, 1234).unwrap();
-        assert_eq!(read, Record { offset: 10, term: 2, append_time_ms: 1234, ..record() });
-    }
-
-    #[test]
-    fn a_place_that_the_client_claims_is_not_kept() {
-        let claimed = Record { offset: 99, term: 99, append_time_ms: 99, ..record() };
-        assert_eq!(stored(claimed), stored(record()));
-    }
-
-    #[test]
-    fn the_value_that_is_read_shares_the_bytes_that_are_stored() {
-        let stored = stored(record());
-        let inside = stored.as_ptr() as usize..stored.as_ptr() as usize + stored.len();
-        assert!(inside.contains(&(with_position(stored, 0, 0, 0).unwrap().value.as_ptr() as usize)));
-    }
-
-    #[test]
-    fn garbage_is_no_record() {
-        assert!(with_position(Bytes::from_static(b"\xff\xff"), 0, 0, 0).is_err());
+    fn each_field_comes_back_and_the_log_adds_the_position() {
+        let headers = vec![Header { name: TYPE.into(), value: "no number".into() }; 2];
+        let origins = vec![Origin { cluster_id: "a".into(), offset: 1, append_time_ms: 2 }];
+        let records = [
+            Record::default(),
+            Record { value: "v".into(), headers, r#type: 7, origins, timestamp_ms: Some(-3), ..Record::default() },
+            Record { key: Some("".into()), tombstone: true, offset: 99, ..Record::default() },
+        ];
+        let batch = encode(&records, 50, Compression::Lz4).unwrap().bytes().clone();
+        let stored = StoredBatch { batch, first_offset: 10, skip: 1, term: 2, append_time_ms: 60 };
+        let at = |offset, time, record: &Record| Record {
+            offset,
+            term: 2,
+            append_time_ms: 60,
+            timestamp_ms: Some(time),
+            ..record.clone()
+        };
+        assert_eq!(stored.decode_records().unwrap(), [at(11, -3, &records[1]), at(12, 50, &records[2])]);
+        assert!(encode(&[Record { tombstone: true, ..records[1].clone() }], 0, Compression::None).is_err());
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_log::{Checkpoint, atomic_file};
 use serde::{Deserialize, Serialize};
 
-const MAGIC: [u8; 8] = *b"SLBACKU1";
+const MAGIC: [u8; 8] = *b"SLBACKU2";
 pub const FILE: &str = "manifest";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -65,6 +65,9 @@ impl Manifest {
     pub async fn read(target: &mut Target) -> Result<Option<Manifest>, Error> {
         let Some(bytes) = target.read_manifest().await? else { return Ok(None) };
         let damaged = |what: String| Error::Damaged { file: target.shown(FILE), what };
+        if bytes.starts_with(b"SLBACKU") && !bytes.starts_with(&MAGIC) {
+            return Err(damaged("it has the format of another version of seedlog; use that version".to_owned()));
+        }
         let body = atomic_file::decode(Some(MAGIC), &bytes).map_err(|what| damaged(what.to_owned()))?;
         serde_json::from_slice(body).map(Some).map_err(|error| damaged(error.to_string()))
     }

@@ -98,7 +98,7 @@ impl Log for Echo {
         };
         // Builds each message when it is requested, as the node does.
         let answers = stream::repeat_with(move || {
-            Ok(ConsumeResponse { record: None, records: vec![record.clone(); max_records as usize] })
+            Ok(ConsumeResponse { records: vec![record.clone(); max_records as usize], ..Default::default() })
         });
         Ok(Response::new(Box::pin(answers)))
     }

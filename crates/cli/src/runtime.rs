@@ -22,13 +22,25 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Ended>) -> Ended {
     if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads()) {
         threads.worker_threads(budget.threads());
     }
-    // By default, the allocator has eight arenas for each core, and each keeps the most memory that it ever needed.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: the call only sets a number.
-    unsafe {
-        libc::mallopt(libc::M_ARENA_MAX, (budget.threads() / 2).min(16) as libc::c_int);
-    }
+    limit_allocator(budget);
     run_on(threads, node)
+}
+
+/// Limits the memory that the process has and does not use.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn limit_allocator(budget: Budget) {
+    // SAFETY: each call only sets a number.
+    unsafe {
+        // By default, there are eight arenas for each core, and each keeps the most memory that it ever needed.
+        libc::mallopt(libc::M_ARENA_MAX, (budget.threads() / 2).min(16) as libc::c_int);
+        // A small node returns each large buffer to the system at once, and takes no pages of 2 MiB. Both cost time.
+        if budget.bytes() < 512 << 20 {
+            libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
+            libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
+            libc::prctl(libc::PR_SET_THP_DISABLE, 1_usize, 0_usize, 0_usize, 0_usize);
+        }
+    }
 }
 
 fn run_on(mut threads: Builder, command: impl Future<Output = Ended>) -> Ended {

@@ -97,8 +97,11 @@ fn verdict(members: &[Member]) -> (bool, String) {
     let unready = members.iter().filter(|member| !member.is_ready() && !member.is_only_out_of_reach());
     let is_foreign = |id: &String| !id.is_empty() && members.first().is_some_and(|own| own.listed.cluster_id != *id);
     let foreign = others.iter().filter(|other| other.is_alive() && is_foreign(&other.listed.cluster_id));
+    let full =
+        members.iter().filter(|member| member.is_ready() && member.own.as_ref().is_ok_and(|own| own.disk_is_full));
     let problems: String = unready
         .map(|member| format!(" {}: {}.", member.shown(), member.state()))
+        .chain(full.map(|member| format!(" {}: the disk is full.", member.shown())))
         .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
         .collect();
     if leader.is_some() && problems.is_empty() {

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 /// The record without the fields that the source cluster has set.
 fn copied(record: Record) -> Record {
-    let Record { value, key, headers, timestamp_ms, r#type, .. } = record;
-    Record { value, key, headers, timestamp_ms, r#type, ..Record::default() }
+    let Record { value, tombstone, key, headers, timestamp_ms, r#type, .. } = record;
+    Record { value, tombstone, key, headers, timestamp_ms, r#type, ..Record::default() }
 }
 
 /// The offset of the first record in `from` that `to` does not have. `None` if `from` is empty. Sends the first record,

@@ -11,6 +11,7 @@ use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
     self, ConsumeRequest, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record, Server,
 };
+use seedlog_records::Compression;
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::{BadAddress, Dialer, MESSAGE_BYTES_MAX, wire};
 use seedlog_trace::{Context, TRACEPARENT, TRACESTATE};
@@ -36,7 +37,9 @@ pub struct Options {
     /// A produce stream goes on after a request that failed. Otherwise the stream ends there, and the server appends no
     /// later request: the log then has a prefix of the requests.
     pub continue_on_error: bool,
-    /// Maximum number of records in one message of a [`Tail`].
+    /// The codec for produced records. The log stores and serves them compressed.
+    pub compression: Compression,
+    /// A message of a [`Tail`] ends with the batch in which it reaches this number of records.
     pub tail_records_max: u32,
 }
 
@@ -47,6 +50,7 @@ impl Default for Options {
             response_timeout: Duration::from_secs(10),
             in_flight_max: 128,
             continue_on_error: true,
+            compression: Compression::None,
             tail_records_max: 1024,
         }
     }
@@ -150,6 +154,10 @@ impl Client {
         Client { cluster: id.and_then(|id| id.parse().ok()), ..self }
     }
 
+    pub(crate) fn with_compression(self, compression: Compression) -> Client {
+        Client { options: Options { compression, ..self.options }, ..self }
+    }
+
     /// Adds the expected cluster, and the headers of W3C Trace Context.
     fn request<Q>(&self, request: Q) -> Request<Q> {
         let mut request = Request::new(request);
@@ -208,7 +216,7 @@ impl Client {
     /// [`ApiError::SequenceGap`]: crate::ApiError::SequenceGap
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
         conditions.check()?;
-        let request = deliverable(produce_request(records, conditions))?;
+        let request = deliverable(produce_request(records, conditions, self.options.compression)?)?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
         let answer = within(deadline, self.hinted(log.produce(self.timed(request, deadline)))).await?;
@@ -243,7 +251,11 @@ impl Client {
 
     /// Reads all records from `start` on, and then new records, until the connection is lost.
     pub async fn consume_stream(&self, start: Start) -> Result<Tail, Error> {
-        let request = wire(ConsumeRequest { max_records: self.options.tail_records_max.max(1), ..start.request() })?;
+        let request = wire(ConsumeRequest {
+            max_records: self.options.tail_records_max.max(1),
+            batches: true,
+            ..start.request()
+        })?;
         let mut log = self.log.clone();
         // The server gets no deadline, because it would apply the deadline to the whole stream.
         let answers = within(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
@@ -301,12 +313,16 @@ async fn within<A>(deadline: Duration, call: impl Future<Output = Result<Respons
     Ok(answer?.into_inner())
 }
 
-pub(crate) fn produce_request(mut records: Vec<Record>, conditions: &Conditions) -> ProduceRequest {
-    let request = conditions.request();
-    match records.len() {
-        1 => ProduceRequest { record: records.pop(), ..request },
-        _ => ProduceRequest { records, ..request },
+pub(crate) fn produce_request(
+    records: Vec<Record>,
+    conditions: &Conditions,
+    codec: Compression,
+) -> Result<ProduceRequest, Error> {
+    if records.is_empty() {
+        return Ok(conditions.request());
     }
+    let batch = seedlog_api::encode(&records, clock::wall_ms(), codec).map_err(Error::Server)?;
+    Ok(ProduceRequest { batch: batch.bytes().clone(), ..conditions.request() })
 }
 
 /// Encodes the request, unless it is too large to be sent.

@@ -48,6 +48,7 @@ pub use seedlog_api::v1::{
     BackupResponse, Certainty, DescribeResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip,
     Header, Liveness, Origin, Record, RememberedProducer, Retention, Role, ScrubResponse, Server, Setting,
 };
+pub use seedlog_records::Compression;
 pub use seedlog_runtime::rpc::{BadAddress, Dialer};
 pub use seedlog_runtime::tls;
 pub use seedlog_trace::Context as TraceContext;

@@ -4,6 +4,7 @@ use crate::client::{Options, Produced, deliverable, produce_request, produced};
 use crate::conditions::Conditions;
 use crate::error::Error;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, Record};
+use seedlog_records::Compression;
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::wire;
 use seedlog_trace::Context;
@@ -24,6 +25,7 @@ pub struct ProduceSender {
     window: Arc<Semaphore>,
     /// See [`Options::continue_on_error`].
     continue_on_error: bool,
+    compression: Compression,
     /// A request with a producer id was sent: see [`ProduceSender::first_request_succeeded`].
     began: bool,
     in_flight_max: u32,
@@ -74,8 +76,17 @@ pub(crate) fn requests(
         response_timeout: options.response_timeout,
     };
     let (continue_on_error, trace) = (options.continue_on_error, trace.map(|span| (span, TRACED_MAX)));
-    let sender =
-        ProduceSender { requests, sent, window, continue_on_error, began: false, in_flight_max, succeeded, trace };
+    let sender = ProduceSender {
+        requests,
+        sent,
+        window,
+        continue_on_error,
+        compression: options.compression,
+        began: false,
+        in_flight_max,
+        succeeded,
+        trace,
+    };
     (sender, ReceiverStream::new(requested), unanswered)
 }
 
@@ -126,7 +137,7 @@ impl ProduceSender {
         if conditions.producer.is_some() {
             self.first_request_succeeded().await?;
         }
-        let request = produce_request(records, conditions);
+        let request = produce_request(records, conditions, self.compression)?;
         let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..request };
         if let Some((span, left)) = self.trace.as_mut().filter(|(_, left)| *left > 0) {
             (request.traceparent, request.tracestate) = (span.traceparent(), span.tracestate().to_owned());

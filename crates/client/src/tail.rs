@@ -1,7 +1,7 @@
 //! Reads the records of one server as a stream.
 
 use crate::error::Error;
-use seedlog_api::v1::{ConsumeResponse, Record};
+use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
 use seedlog_runtime::rpc::wire;
 use std::collections::VecDeque;
 use tonic::Streaming;
@@ -10,12 +10,14 @@ use tonic::Streaming;
 #[derive(Debug)]
 pub struct Tail {
     answers: Streaming<ConsumeResponse>,
+    /// Each batch is decompressed only when its turn comes.
+    batches: VecDeque<StoredBatch>,
     received: VecDeque<Record>,
 }
 
 impl Tail {
     pub(crate) fn new(answers: Streaming<ConsumeResponse>) -> Tail {
-        Tail { answers, received: VecDeque::new() }
+        Tail { answers, batches: VecDeque::new(), received: VecDeque::new() }
     }
 
     /// Waits for the next record. Returns `None` when the server ends the stream without an error. Dropping the future
@@ -28,12 +30,23 @@ impl Tail {
             if let Some(record) = self.received.pop_front() {
                 return Some(Ok(record));
             }
+            if let Some(batch) = self.batches.front() {
+                let Ok(records) = batch.decode_records() else {
+                    return Some(Err(Error::BadAnswer { what: "a batch that does not decode" }));
+                };
+                self.received = records.into();
+                self.batches.pop_front();
+                continue;
+            }
             let answer = match self.answers.message().await {
                 Ok(answer) => wire(answer?),
                 Err(status) => Err(status),
             };
             match answer {
-                Ok(answer) => self.received.extend(answer.record.into_iter().chain(answer.records)),
+                Ok(answer) if answer.batches.is_empty() => {
+                    return Some(Err(Error::BadAnswer { what: "an answer without a batch" }));
+                }
+                Ok(answer) => self.batches = answer.batches.into(),
                 Err(status) => return Some(Err(status.into())),
             }
         }

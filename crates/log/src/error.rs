@@ -55,7 +55,8 @@ pub enum OpenError {
     Locked { path: PathBuf },
     #[error(
         "{} has data format {found}, but this version of seedlog reads only format {supported}; \
-         use the version that wrote the directory",
+         to copy its records, run the version that wrote the directory, and pipe its `seedlog consume --output json` \
+         into `seedlog produce --json` of this version",
         path.display()
     )]
     UnsupportedFormat { path: PathBuf, found: u32, supported: u32 },

@@ -4,27 +4,37 @@ use crate::error::{Damage, ReadError};
 use crate::segment::files::Segment;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader};
 use crate::segments::{SegmentInfo, Segments};
-use crate::state::batch::RecordBatch;
+use crate::state::batch::Append;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::{Entry, Kind};
 use bytes::{Bytes, BytesMut};
+use seedlog_records::Batch;
 use std::sync::Arc;
 
 /// A read ends early when it has passed so many bytes of entries without records, such as refused batches. The next
 /// read finds its first record by the index.
 const SKIPPED_BYTES_MAX: usize = 256 << 10;
 
-/// Records always refer to the bytes of a batch of at most this size.
-const SHARED_BYTES_MAX: usize = 64 << 10;
-
-/// A record as the producer wrote it. This crate does not interpret `bytes`.
+/// A batch as its producer wrote it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
-    pub offset: u64,
+pub struct StoredBatch {
+    pub first_offset: u64,
     pub term: u64,
     /// Milliseconds since 1970.
     pub append_time_ms: u64,
-    pub bytes: Bytes,
+    pub batch: Batch,
+}
+
+impl StoredBatch {
+    /// The offset after the last record.
+    pub fn next_offset(&self) -> u64 {
+        self.first_offset + u64::from(self.batch.count())
+    }
+
+    /// How many records come before `offset`.
+    pub fn before(&self, offset: u64) -> u32 {
+        offset.min(self.next_offset()).saturating_sub(self.first_offset) as u32
+    }
 }
 
 /// Reads all written entries, synced or not. The caller decides up to which entry it reads. All methods may read the
@@ -51,19 +61,13 @@ impl Reader {
         Ok(out)
     }
 
-    /// The records of `from_offset..end_offset`: at least one if there is any, `records_max` at most, and about
-    /// `bytes_max` bytes at most.
+    /// The batches with records of `from_offset..end_offset`: at least one if there is any, and about `bytes_max` bytes
+    /// at most.
     ///
     /// # Errors
     /// [`ReadError::Trimmed`] if `from_offset` is before the first record. Other errors name the file and the position.
-    pub fn records(
-        &self,
-        from_offset: u64,
-        end_offset: u64,
-        records_max: usize,
-        bytes_max: usize,
-    ) -> Result<Vec<Record>, ReadError> {
-        let mut out: Vec<Record> = Vec::new();
+    pub fn batches(&self, from_offset: u64, end_offset: u64, bytes_max: usize) -> Result<Vec<StoredBatch>, ReadError> {
+        let mut out: Vec<StoredBatch> = Vec::new();
         let (mut bytes, mut skipped) = (0, 0);
         let Some(segment) = self.segments.find(|segment| segment.first_offset <= from_offset)? else {
             return Err(ReadError::Trimmed { offset: from_offset, first_offset: self.first_offset_kept() });
@@ -89,26 +93,15 @@ impl Reader {
                     skipped += FRAME_HEADER_BYTES + payload.len();
                     return skipped < SKIPPED_BYTES_MAX;
                 }
-                // The payload decoded when it was appended, and its checksum matches, so it decodes again.
-                let batch = RecordBatch::decode(&payload).unwrap_or_default();
-                // A few records must not keep a large batch in memory.
-                let copies = payload.len() > SHARED_BYTES_MAX.max(2 * bytes_max.min(payload.len()));
-                for (offset, record) in (header.first_offset..end_offset).zip(batch.records) {
-                    if offset < from_offset {
-                        continue;
-                    }
-                    if out.len() >= records_max || (!out.is_empty() && bytes + record.len() > bytes_max) {
-                        return false;
-                    }
-                    bytes += record.len();
-                    let record = if copies && record.len() < payload.len() / 2 {
-                        Bytes::copy_from_slice(&record)
-                    } else {
-                        record
-                    };
-                    out.push(Record { offset, term: header.id.term, append_time_ms: header.time_ms, bytes: record });
+                bytes += payload.len();
+                if !out.is_empty() && bytes > bytes_max {
+                    return false;
                 }
-                bytes < bytes_max && out.len() < records_max
+                // The payload decoded when it was appended, and its checksum matches, so it decodes again.
+                let Ok(Append { batch, .. }) = Append::decode(&payload) else { return false };
+                let FrameHeader { first_offset, id, time_ms, count, .. } = header;
+                out.push(StoredBatch { first_offset, term: id.term, append_time_ms: time_ms, batch });
+                bytes < bytes_max && first_offset + u64::from(count) < end_offset
             })?;
             if !misplaced || corrected {
                 break;
@@ -116,7 +109,7 @@ impl Reader {
             self.segments.correct_rows(&segment)?;
             corrected = true;
         }
-        debug_assert!(out.first().is_none_or(|record| record.offset == from_offset));
+        debug_assert!(out.first().is_none_or(|first| first.first_offset <= from_offset));
         Ok(out)
     }
 

@@ -3,6 +3,7 @@
 use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segments::SegmentInfo;
+use std::num::NonZeroU64;
 
 impl Reader {
     /// The offset up to which retention allows a trim: `aged_offset`, or more if the entries with records exceed
@@ -18,7 +19,10 @@ impl Reader {
         let (mut bytes, mut counted) = (self.record_bytes(&table.segments[table.segments.len() - 1])?, Vec::new());
         let mut point = aged_offset;
         for pair in table.segments.windows(2).rev() {
-            let closed = pair[0].record_bytes.map_or_else(|| self.record_bytes(&pair[0]), Ok)?.min(pair[0].bytes);
+            let closed = pair[0]
+                .record_bytes
+                .map_or_else(|| self.record_bytes(&pair[0]), |bytes| Ok(bytes.get()))?
+                .min(pair[0].bytes);
             counted.extend(pair[0].record_bytes.is_none().then_some((pair[0], closed)));
             bytes += closed;
             if bytes > bytes_max {
@@ -30,7 +34,7 @@ impl Reader {
             self.segments.change(|table| {
                 for (segment, bytes) in counted {
                     if let Some(at) = table.position(&segment) {
-                        table.segments[at].record_bytes = Some(bytes);
+                        table.segments[at].record_bytes = NonZeroU64::new(bytes.max(1));
                     }
                 }
             });

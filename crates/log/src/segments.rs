@@ -9,6 +9,7 @@ use crate::segment::scan::{Scan, scan_file};
 use crate::segment::window::Unreadable;
 use crate::state::checkpoint::Checkpoint;
 use seedlog_runtime::disk::{Disk, OpenMode};
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
@@ -24,8 +25,8 @@ pub(crate) struct SegmentInfo {
     pub salt: u64,
     /// Length of the store. Only closed segments have a fixed length.
     pub bytes: u64,
-    /// Length of the entries with records in a closed segment, once the retention has counted them.
-    pub record_bytes: Option<u64>,
+    /// Length of the entries with records in a closed segment, once the retention has counted them. At least 1.
+    pub record_bytes: Option<NonZeroU64>,
     /// Changes when the files of the segment are replaced.
     version: u64,
 }

@@ -49,6 +49,13 @@ impl Monitor {
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
     }
 
+    /// Whether the disk has no space for the largest batch beside the reserve.
+    pub fn is_disk_full(&self) -> bool {
+        let config = self.node.config();
+        self.disk_free_bytes()
+            .is_some_and(|free| free.saturating_sub(config.reserve_bytes) < config.produce_bytes_max as u64)
+    }
+
     /// The free space of the data directory's file system. `None` if the file system does not report it, or if the disk
     /// is stalled.
     pub fn disk_free_bytes(&self) -> Option<u64> {

@@ -19,7 +19,7 @@ use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
-use seedlog_log::{CheckedBytes, Command, Outcome, RecordBatch};
+use seedlog_log::{Append, CheckedBytes, Command, Outcome};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Call;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl Partition {
     ///
     /// # Errors
     /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
-    pub async fn produce(&self, batch: impl Into<RecordBatch>) -> Result<Produced, ProduceError> {
+    pub async fn produce(&self, batch: impl Into<Append>) -> Result<Produced, ProduceError> {
         self.produce_for(None, batch).await
     }
 
@@ -73,7 +73,7 @@ impl Partition {
     pub async fn produce_for(
         &self,
         call: Option<&Arc<Call>>,
-        batch: impl Into<RecordBatch>,
+        batch: impl Into<Append>,
     ) -> Result<Produced, ProduceError> {
         let payload = self.encode(batch.into())?;
         produced(self.node.persist(call, false, payload).await?)
@@ -84,7 +84,7 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Partition::produce`].
-    pub async fn propose(&self, batch: impl Into<RecordBatch>) -> Result<Pending, ProduceError> {
+    pub async fn propose(&self, batch: impl Into<Append>) -> Result<Pending, ProduceError> {
         self.propose_for(None, batch).await
     }
 
@@ -95,20 +95,20 @@ impl Partition {
     pub async fn propose_for(
         &self,
         call: Option<&Arc<Call>>,
-        batch: impl Into<RecordBatch>,
+        batch: impl Into<Append>,
     ) -> Result<Pending, ProduceError> {
         let payload = self.encode(batch.into())?;
         let leading = self.node.leader(clock::now() + self.node.config().leader_wait_max).await;
         self.node.submit(&leading, call, false, payload).await
     }
 
-    fn encode(&self, batch: RecordBatch) -> Result<CheckedBytes, ProduceError> {
-        if batch.records.is_empty() {
+    fn encode(&self, batch: Append) -> Result<CheckedBytes, ProduceError> {
+        if batch.batch.count() == 0 {
             return Err(ProduceError::Empty);
         }
         let max = self.node.config().produce_bytes_max;
         // This check comes before the encoding, so that the limit also bounds the memory for the copy.
-        let bytes = batch.records.iter().fold(8, |sum: usize, record| sum.saturating_add(4 + record.len()));
+        let bytes = batch.batch.bytes().len();
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }

@@ -11,17 +11,22 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, Reader, Record};
+use seedlog_log::{self as log, EntryId, Reader, StoredBatch};
 use seedlog_runtime::{blocking, clock, select};
 use std::ops::Range;
 
 impl Partition {
-    /// Returns the records from `from_offset` on: at least one, at most `records_max`, and about `bytes_max` bytes at
-    /// most. The first record is returned even if it is larger.
+    /// Returns the whole batches that have the next `records_max` records from `from_offset` on, but about `bytes_max`
+    /// bytes at most. The first batch is returned even if it is larger.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record.
-    pub async fn read(&self, from_offset: u64, records_max: usize, bytes_max: usize) -> Result<Vec<Record>, ReadError> {
+    pub async fn read(
+        &self,
+        from_offset: u64,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<Vec<StoredBatch>, ReadError> {
         let mut applied = self.node.progress().now();
         if from_offset >= applied.next_offset {
             applied = self.node.linearize().await?;
@@ -31,7 +36,8 @@ impl Partition {
             return Err(ReadError::OutOfRange { asked: from_offset, first: first_offset, next: next_offset });
         }
         self.node.durable(applied.last).await?;
-        let read = move |reader: &Reader| reader.records(from_offset, next_offset, records_max.max(1), bytes_max);
+        let end_offset = next_offset.min(from_offset.saturating_add(records_max.max(1) as u64));
+        let read = move |reader: &Reader| reader.batches(from_offset, end_offset, bytes_max);
         match self.read_with(read).await {
             // A trim removed the records after the check above.
             Err(ReadError::Log(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => {

@@ -47,7 +47,6 @@ pub struct Peer {
     pub name: String,
     pub rpc_addr: String,
     /// The newest feature level that the node supports, as it last reported.
-    #[serde(default, skip_serializing_if = "FeatureLevel::is_first")]
     pub level: FeatureLevel,
 }
 

@@ -3,10 +3,11 @@
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::produce::default_group;
 use crate::service::Service;
-use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
-use seedlog_api::{ApiError, with_position};
+use seedlog_api::ApiError;
+use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
 use seedlog_auth::Action;
 use seedlog_raft::Partition;
+use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, buggify, clock};
 use std::ops::Range;
@@ -27,6 +28,15 @@ impl Service {
 pub(crate) struct Reader {
     pub service: Service,
     pub partition: Partition,
+}
+
+/// The result of a read, with at least one record.
+pub(crate) struct Fetched {
+    pub answer: ConsumeResponse,
+    /// The offset after the last record.
+    pub next: u64,
+    /// Counts the memory of the answer.
+    pub charge: Charge,
 }
 
 impl Reader {
@@ -99,50 +109,43 @@ impl Reader {
     }
 
     async fn read(&self, offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
-        let (records, _) = self.records(offset, shape.records_max(), shape.bytes_max()).await?;
-        Ok(shape.answer(records))
+        Ok(self.fetch(offset, shape).await?.answer)
     }
 
-    /// Returns at least one record, and the charge for the memory of the records.
-    ///
     /// The read is a task, because the transport stops polling when a client does not read its answers. The read
     /// would then keep one of the few places for reads, and its records would not count.
-    pub(crate) async fn records(
-        &self,
-        from: u64,
-        records_max: usize,
-        bytes_max: usize,
-    ) -> Result<(Vec<Record>, Charge), ApiError> {
+    pub(crate) async fn fetch(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
         let reader = self.clone();
-        Task::spawn(async move { reader.decoded(from, records_max, bytes_max).await }).await
+        Task::spawn(async move { reader.fetch_here(from, shape).await }).await
     }
 
-    async fn decoded(
-        &self,
-        from: u64,
-        records_max: usize,
-        bytes_max: usize,
-    ) -> Result<(Vec<Record>, Charge), ApiError> {
+    async fn fetch_here(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
+        let Shape { field, records_max, bytes_max } = shape;
         let records_max = if buggify!("few_records") { 1 } else { records_max };
         // A read past the end asks the leader, and must not delay the other reads of the connection.
         let _turn =
             if from < self.partition.range().1 { self.service.caller().account.begin_read().await } else { None };
         let kept =
             self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.service.read_error(error))?;
-        let (mut records, mut bytes, mut elements) = (Vec::with_capacity(kept.len()), 0, 0);
-        for kept in kept {
-            bytes += kept.bytes.len();
-            let record = with_position(kept.bytes, kept.offset, kept.term, kept.append_time_ms).map_err(|error| {
-                ApiError::Internal { what: format!("the record at offset {} does not decode: {error}", kept.offset) }
-            })?;
-            elements += 1 + record.headers.len() + record.origins.len();
-            records.push(record);
-            if elements >= READ_RECORDS_MAX {
-                break;
-            }
+        let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
+        let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, from)).collect();
+        let (mut answer, mut bytes) =
+            (ConsumeResponse::default(), batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum());
+        if field == Field::Batches {
+            answer.batches = batches;
+        } else {
+            let undecodable =
+                |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
+            (answer.records, bytes) =
+                self.service.decoder().records(&batches, records_max, bytes_max).map_err(undecodable)?;
+            next = from + answer.records.len() as u64;
         }
-        self.service.traffic().consumed.add(records.len() as u64, bytes as u64);
-        Ok((records, self.service.caller().account.charge(bytes + elements * size_of::<Record>())))
+        self.service.traffic().consumed.add(next - from, bytes as u64);
+        let elements =
+            answer.records.iter().map(|record| 1 + record.headers.len()).sum::<usize>() + answer.batches.len();
+        let charge = self.service.caller().account.charge(bytes + elements * size_of::<Record>());
+        answer.record = answer.records.pop_if(|_| field == Field::Record);
+        Ok(Fetched { answer, next, charge })
     }
 
     /// The offset at which the request starts.
@@ -186,45 +189,42 @@ pub(crate) fn start_time_ms(request: &ConsumeRequest) -> u64 {
 
 /// How many records one answer carries, and in which field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
-    /// One record, in `record`. Clients of the book expect this.
-    One,
-    /// Several records, in `records`.
-    Many { records_max: usize, bytes_max: usize },
+pub(crate) struct Shape {
+    pub field: Field,
+    pub records_max: usize,
+    pub bytes_max: usize,
+}
+
+/// A field of `ConsumeResponse`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Field {
+    /// Clients of the book expect this one.
+    Record,
+    Records,
+    Batches,
 }
 
 impl Shape {
     /// `bytes` is the approximate size of an answer if the request sets no limit.
     fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
-        Ok(match (request.max_records, request.max_bytes) {
-            (0, 0) => Shape::One,
-            // `max_bytes` limits a batch, and there is a batch only with `max_records`.
-            (0, _) => return Err(ApiError::Malformed { what: "max_bytes is set without max_records".into() }),
-            (records, max) => Shape::Many {
-                records_max: (records as usize).min(READ_RECORDS_MAX),
-                bytes_max: if max == 0 { bytes } else { (max as usize).min(READ_BYTES_MAX) },
-            },
-        })
-    }
-
-    fn records_max(self) -> usize {
-        match self {
-            Shape::One => 1,
-            Shape::Many { records_max, .. } => records_max,
+        let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
+        let field = if request.batches { Field::Batches } else { Field::Records };
+        match request.max_records as usize {
+            0 if request.batches => Ok(Shape { field, records_max: READ_RECORDS_MAX, bytes_max }),
+            0 if request.max_bytes == 0 => Ok(Shape { field: Field::Record, records_max: 1, bytes_max: 1 }),
+            0 => Err(ApiError::Malformed { what: "max_bytes is set without max_records".into() }),
+            records => Ok(Shape { field, records_max: records.min(READ_RECORDS_MAX), bytes_max }),
         }
     }
+}
 
-    fn bytes_max(self) -> usize {
-        match self {
-            Shape::One => 1,
-            Shape::Many { bytes_max, .. } => bytes_max,
-        }
-    }
-
-    fn answer(self, mut records: Vec<Record>) -> ConsumeResponse {
-        match self {
-            Shape::One => ConsumeResponse { record: records.drain(..).next(), records: Vec::new() },
-            Shape::Many { .. } => ConsumeResponse { record: None, records },
-        }
+/// The batch as a reader gets it who begins at the offset `from`.
+fn sent(stored: &seedlog_log::StoredBatch, from: u64) -> StoredBatch {
+    StoredBatch {
+        batch: stored.batch.bytes().clone(),
+        first_offset: stored.first_offset,
+        skip: stored.before(from),
+        term: stored.term,
+        append_time_ms: i64::try_from(stored.append_time_ms).unwrap_or(i64::MAX),
     }
 }

@@ -1,14 +1,14 @@
 //! `log.v1.ConsumeStream`, a tail: sends the records from an offset on, then each new record.
 //!
 //! The stream has no task. It reads when the transport asks for more, so flow control slows it to the speed of its
-//! reader, and a slow reader holds at most one read in memory ([`AHEAD_BYTES`] and one record). At the end of the log
+//! reader, and a slow reader holds at most one read in memory ([`AHEAD_BYTES`] or one batch). At the end of the log
 //! the stream waits until an entry is applied. It does not poll.
 //!
 //! The stream ends only with an error: OUT_OF_RANGE with the new start if a trim removed the next record, and
 //! UNAVAILABLE when the node stops or is out of service. An offset past the end is no error: the stream waits until the
 //! log reaches it.
 
-use crate::consume::{Reader, Shape, check, is_overtaken, start_time_ms};
+use crate::consume::{Fetched, Field, Reader, Shape, check, is_overtaken, start_time_ms};
 use crate::service::Service;
 use crate::traffic::OpenTail;
 use futures_util::Stream;
@@ -71,29 +71,26 @@ pub(crate) fn consume_stream(
 
 impl Tail {
     async fn answer(&mut self) -> Result<ConsumeResponse, ApiError> {
-        match self.shape {
-            Shape::One => {
-                if self.ahead.is_empty() {
-                    self.ahead = self.read(AHEAD_RECORDS, AHEAD_BYTES).await?.into();
-                }
-                Ok(ConsumeResponse { record: self.ahead.pop_front(), records: Vec::new() })
-            }
-            Shape::Many { records_max, bytes_max } => {
-                Ok(ConsumeResponse { record: None, records: self.read(records_max, bytes_max).await? })
-            }
+        if self.shape.field != Field::Record {
+            return self.read(self.shape).await;
         }
+        if self.ahead.is_empty() {
+            let shape = Shape { field: Field::Records, records_max: AHEAD_RECORDS, bytes_max: AHEAD_BYTES };
+            self.ahead = self.read(shape).await?.records.into();
+        }
+        Ok(ConsumeResponse { record: self.ahead.pop_front(), ..ConsumeResponse::default() })
     }
 
     /// Returns at least one record, and waits for it if necessary.
-    async fn read(&mut self, records_max: usize, bytes_max: usize) -> Result<Vec<Record>, ApiError> {
+    async fn read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
         let stopping = self.reader.service.stopping().clone();
         seedlog_runtime::select! {
             () = stopping.wait() => Err(ApiError::ShuttingDown),
-            records = self.wait_and_read(records_max, bytes_max) => records,
+            records = self.wait_and_read(shape) => records,
         }
     }
 
-    async fn wait_and_read(&mut self, records_max: usize, bytes_max: usize) -> Result<Vec<Record>, ApiError> {
+    async fn wait_and_read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
         let mut from = match self.next {
             Some(next) => next,
             None => *self.next.insert(self.begin().await?),
@@ -105,13 +102,12 @@ impl Tail {
             }
             // The access control list may have changed since the stream began.
             self.reader.partition = self.reader.service.open(Action::Consume, &self.request.log)?;
-            match self.reader.records(from, records_max, bytes_max).await {
-                Ok((records, charge)) => {
+            match self.reader.fetch(from, shape).await {
+                Ok(Fetched { answer, next, charge }) => {
                     self.charge = charge;
-                    let last = records.last().map_or(from, |record| record.offset);
-                    self.next = Some(last + 1);
+                    self.next = Some(next);
                     self.delivered = true;
-                    return Ok(records);
+                    return Ok(answer);
                 }
                 Err(error) if !self.delivered && is_overtaken(&error, &self.request) => {
                     from = *self.next.insert(self.begin().await?);

@@ -11,6 +11,7 @@ mod call;
 mod client_addrs;
 mod consume;
 mod consume_stream;
+mod decode;
 mod diagnose;
 mod endpoints;
 mod error;

@@ -18,7 +18,7 @@ pub(crate) const HEADERS_MAX: usize = 1000;
 pub struct Limits {
     /// The bytes of one record: value, key and headers.
     pub record_bytes_max: usize,
-    /// The bytes of one atomic batch as the log stores it: each record and 4 bytes for its length.
+    /// The bytes of one atomic batch without its header, before and after compression.
     pub batch_bytes_max: usize,
     /// How many requests of one produce stream may be unanswered.
     pub in_flight_max: usize,
@@ -43,7 +43,7 @@ pub struct BadLimit {
 }
 
 /// The largest `batch_bytes_max`. A larger batch could not be read back in one answer.
-const BATCH_BYTES_CEILING: usize = 6 << 20;
+const BATCH_BYTES_CEILING: usize = seedlog_api::DECOMPRESSED_BYTES_MAX;
 
 impl Limits {
     /// # Errors

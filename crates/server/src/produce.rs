@@ -4,10 +4,12 @@ use crate::limits::{HEADERS_MAX, Limits};
 use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
-use seedlog_api::{ApiError, record_bytes, stored};
+use seedlog_api::{ApiError, ELEMENTS_MAX, encode, is_field};
 use seedlog_auth::Action;
-use seedlog_log::{Conditions, PRODUCER_ID_BYTES_MAX, ProducerSequence, RecordBatch};
+use seedlog_log::{Append, Conditions, PRODUCER_ID_BYTES_MAX, ProducerSequence};
 use seedlog_raft::Produced;
+use seedlog_records::{Batch, Compression, HEADER_BYTES};
+use seedlog_runtime::clock;
 
 impl Service {
     /// Appends the record or the batch, all of it or nothing, if the request's conditions hold. Returns when it is
@@ -37,47 +39,64 @@ impl Service {
     }
 }
 
-/// Checks a request before anything is proposed, and converts its records to the form in which the log stores them.
-pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<RecordBatch, ApiError> {
+/// Checks a request before anything is proposed, and encodes its records if the client has not.
+pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
     default_group(request.group)?;
     let mut conditions =
         Conditions { expected_offset: request.expected_offset, fencing_token: request.fencing_token, producer: None };
     let producer = producer(&request)?;
-    let records = match (request.record, request.records) {
-        (Some(record), records) if records.is_empty() => vec![record],
-        (Some(_), _) => return Err(ApiError::RecordAndRecords),
-        (None, records) if records.is_empty() => return Err(ApiError::EmptyRequest),
-        (None, records) => records,
+    let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
+        ([], [], true) => return Err(ApiError::EmptyRequest),
+        ([], [], false) => Batch::parse(request.batch)?,
+        (records, [], true) | ([], records, true) => encode(records, clock::wall_ms(), Compression::None)?,
+        (_, _, true) => return Err(ApiError::RecordAndRecords),
+        (_, _, false) => return Err(malformed("the request has a batch and records: set one of them".to_owned())),
     };
     if let Some(one) = &producer
-        && one.sequence.checked_add(records.len() as u64).is_none()
+        && one.sequence.checked_add(batch.count().into()).is_none()
     {
-        let (sequence, count) = (one.sequence, records.len());
+        let (sequence, count) = (one.sequence, batch.count());
         return Err(malformed(format!("sequence {sequence} plus {count} records exceeds {}", u64::MAX)));
     }
     conditions.producer = producer;
-    let mut least = 0;
-    for (index, record) in records.iter().enumerate() {
-        let headers = record.headers.len();
+    Ok(Append { conditions, batch: check(batch, limits)? })
+}
+
+/// Checks every record, so that each reader can decode what the log stores.
+fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
+    /// So many headers for the type and the origins are free, so that a mirror can copy the largest record.
+    const FIELDS_MAX: usize = 64;
+    if let Some(id) = batch.producer_id() {
+        return Err(malformed(format!("the batch has the producer id {id}, expected -1: use the field producer_id")));
+    }
+    let (mut all_headers, max) = (0, limits.batch_bytes_max);
+    let batch = batch.check(max, |record| {
+        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let (index, mut bytes, mut headers, mut fields) =
+            (record.index as usize, length(record.key) + length(record.value), 0, 0);
+        for header in record.headers.clone() {
+            if fields < FIELDS_MAX && is_field(header) {
+                fields += 1;
+            } else {
+                (bytes, headers) = (bytes + header.0.len() + length(header.1), headers + 1);
+            }
+        }
+        all_headers += headers + fields;
         if headers > HEADERS_MAX {
             return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
         }
-        let bytes = record_bytes(record);
-        least += 4 + bytes;
-        if bytes > limits.record_bytes_max {
-            return Err(ApiError::RecordTooLarge { index, bytes, max: limits.record_bytes_max });
-        }
+        let max = limits.record_bytes_max;
+        if bytes > max { Err(ApiError::RecordTooLarge { index, bytes, max }) } else { Ok(()) }
+    })?;
+    let (bytes, count) = (batch.bytes().len() - HEADER_BYTES, batch.count() as usize);
+    if bytes > max {
+        return Err(ApiError::BatchTooLarge { bytes, max });
     }
-    // Before the records are copied: a batch that is much too large would take much memory.
-    if least > limits.batch_bytes_max {
-        return Err(ApiError::BatchTooLarge { bytes: least, max: limits.batch_bytes_max });
+    if count + all_headers / 4 > ELEMENTS_MAX {
+        let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
+        return Err(malformed(format!("the batch has {count} records and {all_headers} headers; {limit}")));
     }
-    let records: Vec<Bytes> = records.into_iter().map(stored).collect();
-    let bytes = records.iter().map(|record| 4 + record.len()).sum();
-    if bytes > limits.batch_bytes_max {
-        return Err(ApiError::BatchTooLarge { bytes, max: limits.batch_bytes_max });
-    }
-    Ok(RecordBatch { conditions, records })
+    Ok(batch)
 }
 
 fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiError> {
@@ -140,7 +159,7 @@ mod tests {
     #[test]
     fn a_record_of_exactly_the_limit_goes_in_and_one_byte_more_names_both_numbers() {
         let max = Limits::default().record_bytes_max;
-        assert_eq!(accept(one(record(max)), &Limits::default()).map(|batch| batch.records.len()), Ok(1));
+        assert_eq!(accept(one(record(max)), &Limits::default()).map(|batch| batch.batch.count()), Ok(1));
         let refused = refusal(one(record(max + 1)));
         assert!(refused.contains(&(max + 1).to_string()) && refused.contains(&max.to_string()), "{refused}");
     }
@@ -149,19 +168,24 @@ mod tests {
     fn key_and_headers_count_too() {
         let headers = vec![Header { name: "n".repeat(1 << 19), value: vec![0; 1 << 18].into() }];
         let large =
-            Record { value: vec![0; 1 << 17].into(), key: vec![0; 1 << 17].into(), headers, ..Record::default() };
-        assert_eq!(record_bytes(&large), 1 << 20);
+            Record { value: vec![0; 1 << 17].into(), key: Some(vec![0; 1 << 17].into()), headers, ..Record::default() };
+        assert_eq!(seedlog_api::record_bytes(&large), 1 << 20);
         assert!(accept(one(large.clone()), &Limits::default()).is_ok());
-        let larger = Record { key: vec![0; (1 << 17) + 1].into(), ..large };
+        let larger = Record { key: Some(vec![0; (1 << 17) + 1].into()), ..large };
         assert!(refusal(one(larger)).contains("1048577"));
     }
 
     #[test]
-    fn a_batch_of_empty_records_is_measured_as_it_is_kept() {
-        let records = vec![Record::default(); (4 << 20) / 4];
-        assert!(accept(batch(records.clone()), &Limits::default()).is_ok());
-        let refused = refusal(batch([records, vec![Record::default()]].concat()));
-        assert!(refused.contains("4194308") && refused.contains("4194304"), "{refused}");
+    fn compression_lifts_no_limit() {
+        let compressed = |records: Vec<Record>| ProduceRequest {
+            batch: encode(&records, 0, Compression::Zstd).unwrap().bytes().clone(),
+            ..ProduceRequest::default()
+        };
+        let sent = compressed(vec![record(0); ELEMENTS_MAX]);
+        assert_eq!(accept(sent.clone(), &Limits::default()).unwrap().batch.bytes(), &sent.batch);
+        assert!(refusal(compressed(vec![record(0); ELEMENTS_MAX + 1])).contains("65537 records"));
+        assert!(refusal(compressed(vec![record(2 << 20)])).contains("2097152"));
+        assert!(refusal(compressed(vec![record(1 << 20); 4])).contains("more than the limit of 4194304 bytes"));
     }
 
     #[test]
@@ -169,7 +193,7 @@ mod tests {
         assert_eq!(accept(ProduceRequest::default(), &Limits::default()), Err(ApiError::EmptyRequest));
         let both = ProduceRequest { records: vec![record(1)], ..one(record(1)) };
         assert_eq!(accept(both, &Limits::default()), Err(ApiError::RecordAndRecords));
-        assert_eq!(accept(batch(vec![record(1); 3]), &Limits::default()).map(|batch| batch.records.len()), Ok(3));
+        assert_eq!(accept(batch(vec![record(1); 3]), &Limits::default()).map(|batch| batch.batch.count()), Ok(3));
     }
 
     #[test]

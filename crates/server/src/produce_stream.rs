@@ -16,7 +16,7 @@ use futures_util::{Stream, StreamExt as _};
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_auth::Action;
-use seedlog_log::RecordBatch;
+use seedlog_log::Append;
 use seedlog_raft::{Partition, Pending};
 use seedlog_trace::TRACEPARENT;
 use std::collections::VecDeque;
@@ -155,7 +155,7 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
-    async fn propose(&self, partition: Partition, batch: RecordBatch, in_answer: bool, call: Call) -> (Owed, bool) {
+    async fn propose(&self, partition: Partition, batch: Append, in_answer: bool, call: Call) -> (Owed, bool) {
         let bytes = self.traffic().requested(&batch);
         match partition.propose_for(call.trace(), batch).await {
             Err(refused) => (Owed::Answer(failure(self.produce_error(refused), in_answer, call)), !in_answer),

@@ -31,6 +31,7 @@ impl Service {
         for server in &mut servers {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
+                server.disk_is_full = self.monitor().is_disk_full();
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);
                 server.heartbeat_ms_least = least.as_millis() as u64;

@@ -2,6 +2,7 @@
 
 use crate::call::{Call, Calls};
 use crate::client_addrs::ClientAddrs;
+use crate::decode::Decoder;
 use crate::limits::Limits;
 use crate::open::GuardedNode;
 use crate::program::Program;
@@ -55,6 +56,7 @@ struct Shared {
     was_without_room: AtomicBool,
     calls: Arc<Calls>,
     traffic: Arc<Traffic>,
+    decoder: Decoder,
     #[cfg(feature = "http")]
     activity: crate::activity::Activity,
 }
@@ -84,6 +86,7 @@ impl Service {
             was_without_room: AtomicBool::new(false),
             calls,
             traffic: Arc::default(),
+            decoder: Decoder::default(),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -186,6 +189,10 @@ impl Service {
     #[cfg(feature = "http")]
     pub(crate) fn activity(&self) -> &crate::activity::Activity {
         &self.shared.activity
+    }
+
+    pub(crate) fn decoder(&self) -> &Decoder {
+        &self.shared.decoder
     }
 
     pub(crate) fn traffic(&self) -> &Arc<Traffic> {

@@ -1,6 +1,6 @@
 //! [`Traffic`]: the records that clients write and read through one node, and its open tails.
 
-use seedlog_log::RecordBatch;
+use seedlog_log::Append;
 use seedlog_runtime::histogram::Histogram;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,9 +54,9 @@ impl Default for Traffic {
 
 impl Traffic {
     /// Notes a valid produce request. Returns its bytes.
-    pub fn requested(&self, batch: &RecordBatch) -> u64 {
-        self.batch_records.count(batch.records.len());
-        batch.records.iter().map(|record| record.len() as u64).sum()
+    pub fn requested(&self, batch: &Append) -> u64 {
+        self.batch_records.count(batch.batch.count() as usize);
+        (batch.batch.bytes().len() - seedlog_records::HEADER_BYTES) as u64
     }
 
     pub fn begin_tail(self: &Arc<Traffic>) -> OpenTail {

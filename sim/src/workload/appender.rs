@@ -49,9 +49,12 @@ pub async fn be_refused(mut maker: Maker) {
     let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
     while !maker.world.stopping() {
         maker.back_off().await;
+        // Without a codec, so that the batches stay large.
+        let client =
+            client_with(maker.plan.site, caller.node(), Options { response_timeout: PATIENCE, ..Options::default() });
         // The outcome is certain without an answer.
         let (call, records) = maker.call_with(1, Produce { outcome: Outcome::Refused, ..Produce::default() });
-        match caller.client().produce_if(records, &conditions).await {
+        match client.produce_if(records, &conditions).await {
             Ok(produced) => maker.world.complain("linearizable", format!("call {call} was accepted: {produced:?}")),
             Err(Error::Server(ApiError::ExpectedOffset { .. })) => {}
             Err(_) => caller.failed(),

@@ -138,9 +138,9 @@ async fn restore(disk: SimDisk) -> Result<Replica, String> {
         let std::ops::Range { start: first_offset, end } = restored.records;
         let mut records: Vec<Copied> = Vec::new();
         while first_offset + (records.len() as u64) < end {
-            let read = reader.records(first_offset + records.len() as u64, end, 256, 1 << 20);
+            let read = reader.values(first_offset + records.len() as u64, end, 256, 1 << 20);
             for record in read.map_err(|error| error.to_string())? {
-                records.push(Copied::new(record)?);
+                records.push(Copied::new(record));
             }
         }
         Ok(Replica { owner: "the restored backup".to_owned(), first_offset, records })

@@ -141,7 +141,7 @@ impl Here {
 pub fn whole(record: Record) -> Record {
     let bytes = record.value.len();
     Record {
-        key: record.value.slice(..bytes.min(4)),
+        key: (!bytes.is_multiple_of(7)).then(|| record.value.slice(..bytes % 4)),
         headers: vec![Header { name: "bytes".into(), value: bytes.to_string().into() }],
         timestamp_ms: (!bytes.is_multiple_of(3)).then_some(bytes as i64 - 20),
         r#type: bytes as u32 % 5,

@@ -52,7 +52,7 @@ use madsim::{
 use producer::{Maker, Producer, answered};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
-use seedlog_client::{ApiError, Client, Error, Fencing, Options, Outcome as Certainty, Record};
+use seedlog_client::{ApiError, Client, Compression, Error, Fencing, Options, Outcome as Certainty, Record};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -357,8 +357,15 @@ fn backoff(rng: &mut ChaCha12Rng) -> Duration {
 }
 
 fn client_of(site: u32, node: u32, tail_records_max: u32) -> Client {
-    let options =
-        Options { response_timeout: PATIENCE, in_flight_max: IN_FLIGHT_MAX, tail_records_max, ..Options::default() };
+    // The codec changes from client to client, and the seed decides the time.
+    let compression = Compression::ALL[(now_ns() / 1_000 % 5) as usize];
+    let options = Options {
+        compression,
+        response_timeout: PATIENCE,
+        in_flight_max: IN_FLIGHT_MAX,
+        tail_records_max,
+        ..Options::default()
+    };
     client_with(site, node, options)
 }
 

@@ -113,9 +113,9 @@ async fn records_that_do_not_fit_into_an_answer_are_left_out_without_an_error() 
     let some = client.consume(everything.clone()).await.unwrap().into_inner().records;
     assert!((1..30).contains(&some.len()), "{} records", some.len());
 
-    let tiny = ProduceRequest { records: vec![Record::default(); 100_000], ..ProduceRequest::default() };
+    let tiny = ProduceRequest { records: vec![Record::default(); 60_000], ..ProduceRequest::default() };
     let offset = client.produce(tiny).await.unwrap().into_inner().offset;
     let some = client.consume(ConsumeRequest { offset, ..everything }).await.unwrap().into_inner().records;
-    assert!((1..100_000).contains(&some.len()), "{} records", some.len());
+    assert!((1..60_000).contains(&some.len()), "{} records", some.len());
     agent.shutdown().await;
 }

@@ -70,8 +70,9 @@ async fn a_record_comes_back_whole_with_its_place() {
     let agent = start(&Arc::new(SimDisk::new(1))).await;
     let mut client = client!(agent);
     let sent = Record {
+        tombstone: false,
         value: "value".into(),
-        key: "key".into(),
+        key: Some("key".into()),
         headers: vec![Header { name: "trace".into(), value: "7".into() }],
         timestamp_ms: Some(-1),
         r#type: 4,

@@ -85,6 +85,7 @@ async fn measure(
         ..ClusterOptions::default()
     };
     let options = Options {
+        compression: seedlog_client::Compression::None,
         dialer,
         response_timeout: ANSWER_MAX,
         // `load.rs` limits the requests in flight.

@@ -56,8 +56,8 @@ impl Format {
             Part::Byte(byte) => out.write_all(&[*byte]),
             Part::Offset => write!(out, "{}", record.offset),
             Part::Time => write!(out, "{}", record.timestamp_ms.unwrap_or(record.append_time_ms)),
-            Part::Key => out.write_all(&record.key),
-            Part::KeyBytes => write!(out, "{}", record.key.len()),
+            Part::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
+            Part::KeyBytes => write!(out, "{}", record.key.as_deref().unwrap_or_default().len()),
             Part::Value => out.write_all(&record.value),
             Part::ValueBytes => write!(out, "{}", record.value.len()),
             Part::Headers => record.headers.iter().enumerate().try_for_each(|(nth, header)| {
@@ -79,7 +79,7 @@ mod tests {
         let record = Record {
             offset: 7,
             append_time_ms: 9,
-            key: "k".into(),
+            key: Some("k".into()),
             value: "hello".into(),
             headers: headers.to_vec(),
             ..Record::default()

@@ -46,7 +46,7 @@ struct Shown<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     value_text: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
+    value: Option<Option<String>>,
     term: u64,
     append_time_ms: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -82,7 +82,8 @@ struct ShownHeader<'a> {
 impl Shown<'_> {
     fn of(record: &Record) -> Shown<'_> {
         let (value_text, value) = shown(&record.value);
-        let (key_text, key) = if record.key.is_empty() { (None, None) } else { shown(&record.key) };
+        let (key_text, key) = record.key.as_deref().map_or((None, None), shown);
+        let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
         Shown {
             offset: record.offset,
             value_text,
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_value_is_a_line_or_the_bytes_as_they_are() {
-        let record = Record { value: "a\tb\r".into(), key: "k".into(), ..Record::default() };
+        let record = Record { value: "a\tb\r".into(), key: Some("k".into()), ..Record::default() };
         assert_eq!(written(&record, &Shape::Line), "a\tb\r\n");
         assert_eq!(written(&record, &Shape::Raw), "a\tb\r");
     }
@@ -138,7 +139,7 @@ mod tests {
         );
         let headers = vec![Header { name: "h".into(), value: "v".into() }];
         let origins = vec![Origin { cluster_id: "c".into(), offset: 7, append_time_ms: 4 }];
-        let full = Record { key: "k".into(), headers, timestamp_ms: Some(0), r#type: 2, origins, ..plain };
+        let full = Record { key: Some("k".into()), headers, timestamp_ms: Some(0), r#type: 2, origins, ..plain };
         assert_eq!(
             written(&full, &Shape::Json),
             "{\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5,\"key_text\":\"k\",\
@@ -149,7 +150,7 @@ mod tests {
 
     #[test]
     fn as_json_bytes_that_are_not_text_are_base64_and_the_name_says_so() {
-        let bytes = Record { value: vec![0xff].into(), key: vec![0xfe].into(), ..Record::default() };
+        let bytes = Record { value: vec![0xff].into(), key: Some(vec![0xfe].into()), ..Record::default() };
         let wanted = "{\"offset\":0,\"value\":\"/w==\",\"term\":0,\"append_time_ms\":0,\"key\":\"/g==\"}\n";
         assert_eq!(written(&bytes, &Shape::Json), wanted);
     }

@@ -6,17 +6,21 @@ use crate::failure::Failure;
 use crate::signals::Signals;
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::DefaultBodyLimit;
+use axum::extract::{DefaultBodyLimit, FromRequest as _, Request};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use clap::Args;
+use seedlog_runtime::clock;
 use serde_json::Value;
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 
 /// Kubernetes itself limits an object to 1.5 MiB. A request has the StatefulSet and its services.
 const BODY_BYTES_MAX: usize = 8 << 20;
+const READ_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -44,8 +48,8 @@ pub async fn run(args: Hook) -> Result<ExitCode, Failure> {
     let addr = listener.local_addr().map_err(cannot)?;
     tracing::info!("serves Metacontroller's hooks on {addr}");
     let router = Router::new()
-        .route("/sync", post(|body| async move { answer(&body, services::sync) }))
-        .route("/finalize", post(|body| async move { answer(&body, services::finalize) }))
+        .route("/sync", post(|request| serve(request, services::sync)))
+        .route("/finalize", post(|request| serve(request, services::finalize)))
         .route("/livez", get(|| async { "ok\n" }))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
     let served = axum::serve(listener, router).with_graceful_shutdown(async move { signals.next().await });
@@ -53,9 +57,21 @@ pub async fn run(args: Hook) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
+type Handler = fn(&Value) -> Result<Value, services::BadRequest>;
+
+/// Reads one request at a time, so that the hook needs the memory of one.
+async fn serve(request: Request, hook: Handler) -> Response {
+    static TURN: Mutex<()> = Mutex::const_new(());
+    let read = async { (TURN.lock().await, Bytes::from_request(request, &()).await) };
+    match clock::timeout(READ_WITHIN, read).await {
+        Ok((_turn, body)) => body.map(|body| answer(&body, hook)).into_response(),
+        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_WITHIN:?}\n")).into_response(),
+    }
+}
+
 /// Metacontroller reports the text of a refusal as an event of the StatefulSet.
-fn answer(body: &Bytes, hook: fn(&Value) -> Result<Value, services::BadRequest>) -> Response {
-    let answer = serde_json::from_slice(body).map_err(services::BadRequest::from).and_then(|request| hook(&request));
+fn answer(body: &Bytes, hook: Handler) -> Response {
+    let answer = services::check_values(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
     match answer {
         Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer.to_string()).into_response(),
         Err(refused) => {

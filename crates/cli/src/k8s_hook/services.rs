@@ -8,8 +8,10 @@ const ANNOTATION: &str = "seedlog/service-per-pod";
 const POD: &str = "{pod}";
 /// More pods than any cluster has: a wrong number must not use up the memory.
 const PODS_MAX: u64 = 1000;
-/// The services of all pods together, as JSON. In memory they take up to thirty times as much.
+/// The services of all pods together, as JSON.
 const SERVICES_BYTES_MAX: u64 = 1 << 20;
+/// The JSON values of a request or an answer. Each takes up to 700 bytes of memory.
+const VALUES_MAX: u64 = 30_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
@@ -23,6 +25,14 @@ pub enum BadRequest {
     TooMany { name: String, pods: u64 },
     #[error("the services would have about {bytes} bytes, the limit is {SERVICES_BYTES_MAX}")]
     TooLarge { bytes: u64 },
+    #[error("the JSON has about {values} values, the limit is {VALUES_MAX}")]
+    TooManyValues { values: u64 },
+}
+
+/// Estimates the values in `copies` copies of the text, before it is parsed.
+pub fn check_values(json: &[u8], copies: u64) -> Result<(), BadRequest> {
+    let values = copies * json.iter().filter(|byte| b"{[,".contains(byte)).count() as u64;
+    if values > VALUES_MAX { Err(BadRequest::TooManyValues { values }) } else { Ok(()) }
 }
 
 /// The services that the pods must have. Metacontroller deletes those that are not listed.
@@ -40,6 +50,7 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     if bytes > SERVICES_BYTES_MAX {
         return Err(BadRequest::TooLarge { bytes });
     }
+    check_values(template.as_bytes(), pods.max(1))?;
     check(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
     // Kubernetes has 32 bits for this number.
     let first = number(&object["spec"]["ordinals"]["start"], 0).min(u32::MAX.into());
@@ -131,5 +142,11 @@ mod tests {
             assert!(matches!(sync(&request), Err(BadRequest::TooLarge { .. })));
         }
         assert!(sync(&request(1000)).is_ok());
+    }
+
+    #[test]
+    fn very_many_small_values_are_refused_before_they_are_parsed() {
+        let refused = check_values(&b"{},".repeat(20), 1000).unwrap_err();
+        assert!(refused.to_string().contains("40000 values, the limit is 30000"));
     }
 }

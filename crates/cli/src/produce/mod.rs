@@ -71,6 +71,10 @@ pub struct Produce {
           allow_hyphen_values = true)]
     pub messages: Vec<String>,
 
+    /// Compress each batch: none, gzip, snappy, lz4 or zstd. The log stores it compressed
+    #[arg(long, short = 'z', default_value_t, value_name = "CODEC")]
+    pub compression: seedlog_client::Compression,
+
     /// The key of every record
     #[arg(short, long, value_name = "KEY")]
     pub key: Option<String>,
@@ -144,8 +148,11 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
             return Err(failure);
         }
     };
-    let producer =
-        cluster.within(span).producer(ProducerOptions { delivery_timeout, ..options(args, in_the_log, resumes) });
+    let producer = cluster.within(span).producer(ProducerOptions {
+        delivery_timeout,
+        compression: args.compression,
+        ..options(args, in_the_log, resumes)
+    });
 
     let input_bytes = input.bytes;
     let progress = progress(input_bytes);

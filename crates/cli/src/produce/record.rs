@@ -16,7 +16,7 @@ pub struct Template {
     json: bool,
     /// Each line has its key before the first occurrence of this text.
     key_delimiter: Option<Vec<u8>>,
-    key: Bytes,
+    key: Option<Bytes>,
     headers: Vec<Header>,
 }
 
@@ -51,7 +51,7 @@ impl Template {
         };
         let headers = headers.iter().map(header).collect::<Result<_, _>>()?;
         let key_delimiter = key_delimiter.map(escapes::unescaped);
-        Ok(Template { json, key_delimiter, key: Bytes::copy_from_slice(key.unwrap_or_default().as_bytes()), headers })
+        Ok(Template { json, key_delimiter, key: key.map(|key| Bytes::copy_from_slice(key.as_bytes())), headers })
     }
 
     /// Makes a record of `input`, which is line `number`.
@@ -80,25 +80,33 @@ impl Template {
             let value = decoded("value", header.value.as_deref(), header.value_text.as_deref())?;
             headers.push(Header { name: header.name.clone(), value: needed("value_text in a header", value)? });
         }
-        let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?.unwrap_or_else(|| self.key.clone());
-        let value = decoded("value", given.value.as_deref(), given.value_text.as_deref())?;
+        let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?.or_else(|| self.key.clone());
+        let tombstone = given.value == Some(None);
+        let value =
+            decoded("value", given.value.map(Option::unwrap_or_default).as_deref(), given.value_text.as_deref())?;
         let (value, timestamp_ms) = (needed("value_text", value)?, given.timestamp_ms);
-        Ok(Record { value, key, headers, timestamp_ms, r#type: given.r#type, ..Record::default() })
+        Ok(Record { value, key, tombstone, headers, timestamp_ms, r#type: given.r#type, ..Record::default() })
     }
 
     /// The key and the value of a line. `None` if the line has no delimiter.
-    fn cut(&self, line: &Bytes) -> Option<(Bytes, Bytes)> {
+    fn cut(&self, line: &Bytes) -> Option<(Option<Bytes>, Bytes)> {
         let delimiter = self.key_delimiter.as_deref()?;
         let at = line.windows(delimiter.len()).position(|part| part == delimiter)?;
-        Some((line.slice(..at), line.slice(at + delimiter.len()..)))
+        Some((Some(line.slice(..at)), line.slice(at + delimiter.len()..)))
     }
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
+    Option::deserialize(field).map(Some)
 }
 
 /// The fields that only a server sets are accepted and ignored, so that `produce` takes the output of `consume`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Given {
-    value: Option<String>,
+    /// Null makes a tombstone.
+    #[serde(default, deserialize_with = "present")]
+    value: Option<Option<String>>,
     value_text: Option<String>,
     key: Option<String>,
     key_text: Option<String>,
@@ -138,7 +146,7 @@ mod tests {
         let template = Template::new(false, None, Some("k"), &["a=1=2".to_owned(), "b=".to_owned()]).unwrap();
         let record = template.record(&"{}".into(), 1).unwrap();
         let headers = vec![header("a", "1=2"), header("b", "")];
-        assert_eq!(record, Record { value: "{}".into(), key: "k".into(), headers, ..Record::default() });
+        assert_eq!(record, Record { value: "{}".into(), key: Some("k".into()), headers, ..Record::default() });
         for given in ["a", "=1", ""] {
             let refused = Template::new(false, None, None, &[given.to_owned()]).unwrap_err().to_string();
             assert!(refused.starts_with(&format!("--header {given:?}: expected NAME=VALUE")), "{refused}");
@@ -150,7 +158,7 @@ mod tests {
         let template = Template::new(false, Some("::"), Some("k"), &[]).unwrap();
         for (line, key, value) in [("a::b::c", "a", "b::c"), ("::", "", ""), ("a:b", "k", "a:b")] {
             let record = template.record(&line.into(), 1).unwrap();
-            assert_eq!((record.key, record.value), (key.into(), value.into()), "{line}");
+            assert_eq!((record.key.unwrap(), record.value), (key.into(), value.into()), "{line}");
         }
         assert!(Template::new(false, Some(""), None, &[]).is_err());
     }
@@ -162,7 +170,7 @@ mod tests {
         let headers = vec![header("a", "1"), header("h", "v")];
         let wanted = Record {
             value: "a\n".into(),
-            key: "k".into(),
+            key: Some("k".into()),
             headers: headers.clone(),
             timestamp_ms: Some(0),
             r#type: 2,
@@ -170,10 +178,13 @@ mod tests {
         };
         assert_eq!(template.record(&line.into(), 1), Ok(wanted));
         let short = template.record(&r#"{"value":""}"#.into(), 1).unwrap();
-        assert_eq!((short.key, short.headers.len(), short.timestamp_ms), ("k".into(), 1, None));
+        assert_eq!((short.key.unwrap(), short.headers.len(), short.timestamp_ms), ("k".into(), 1, None));
         let text = r#"{"value_text":"ü","key_text":"a","headers":[{"name":"h","value_text":"v"}]}"#;
         let text = template.record(&text.into(), 1).unwrap();
-        assert_eq!((text.value, text.key, text.headers[1].value.clone()), ("ü".into(), "a".into(), "v".into()));
+        assert_eq!(
+            (text.value, text.key.unwrap(), text.headers[1].value.clone()),
+            ("ü".into(), "a".into(), "v".into())
+        );
     }
 
     #[test]

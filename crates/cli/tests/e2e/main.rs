@@ -47,6 +47,7 @@ mod node;
 mod preloaded;
 mod process;
 mod read_only;
+mod records;
 mod recover;
 mod servers;
 mod shell;

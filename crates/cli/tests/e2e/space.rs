@@ -81,6 +81,8 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").body.contains("DISK_FULL")).then_some(()));
     std::fs::write(mark(other), "").unwrap();
     within(SOON, || (append() == 507).then_some(()));
+    let status = crate::node::run(&["status", "--addr", &leader.rpc], b"");
+    assert!(crate::node::text(&status.stdout).contains("node-2: the disk is full"), "{status:?}");
     assert_eq!(json_of(leader, &["topic", "trim", "default", "1", "--yes"])["first_offset"], 1);
     std::fs::remove_file(mark(one)).unwrap();
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").status == 200).then_some(()));

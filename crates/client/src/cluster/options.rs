@@ -15,7 +15,7 @@ pub struct ClusterOptions {
     pub try_max: Duration,
     /// How often the client asks the servers for the members and the leader. After a failure it asks at once.
     pub refresh_every: Duration,
-    /// Maximum number of records in one message of a [`ClusterTail`](super::ClusterTail).
+    /// As [`Options::tail_records_max`](crate::Options::tail_records_max).
     pub tail_records_max: u32,
     /// After this long without a record, a [`ClusterTail`](super::ClusterTail) asks another server whether there are
     /// new records.

@@ -10,6 +10,7 @@ use crate::produce_stream::{ProduceResults, ProduceSender};
 use prost::Message as _;
 use rand::RngExt as _;
 use seedlog_api::v1::Record;
+use seedlog_records::Compression;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use seedlog_trace::Context as TraceContext;
@@ -46,6 +47,8 @@ pub struct ProducerOptions {
     pub buffer_bytes_max: usize,
     /// Maximum number of records in a batch. A batch is atomic.
     pub batch_records_max: usize,
+    /// The codec for the batches. The log stores and serves them compressed.
+    pub compression: Compression,
     /// The log may have some of the records from an earlier producer with the same id. They are not appended again, and
     /// their result is [`ApiError::SequenceTooOld`](crate::ApiError::SequenceTooOld). Needs `continue_on_error: false`.
     pub resumes: bool,
@@ -72,6 +75,7 @@ impl Default for ProducerOptions {
             first_sequence: 0,
             buffer_bytes_max: 32 << 20,
             batch_records_max: BATCH_RECORDS_MAX,
+            compression: Compression::None,
             resumes: false,
             delivery_timeout: Duration::from_secs(120),
             continue_on_error: true,
@@ -187,6 +191,9 @@ impl Producer {
 
     /// Like [`Producer::send`], as a part of the span `trace`.
     pub(super) async fn send_within(&self, record: Record, trace: Option<TraceContext>) -> Result<Delivery, Error> {
+        if record.tombstone && !record.value.is_empty() {
+            return Err(Error::Server(crate::ApiError::Malformed { what: "a tombstone has no value".to_owned() }));
+        }
         let bytes = record.encoded_len() + ENTRY_BYTES;
         let max = MESSAGE_BYTES_MAX - REQUEST_BYTES;
         if bytes > max {
@@ -330,7 +337,7 @@ async fn run(resolver: Arc<Resolver>, trace: Option<TraceContext>, shared: Arc<S
         shared.pipeline().expire(clock::now(), &last);
         let Some(deadline) = shared.pipeline().next_deadline() else { continue };
         let mut acked = false;
-        let left = match opened(&resolver, trace.clone(), deadline).await {
+        let left = match opened(&resolver, trace.clone(), deadline, shared.options.compression).await {
             Ok((address, sender, results)) => {
                 shared.pipeline().log_reached(resolver.log_end());
                 let left = stream(&resolver, shared, &address, (sender, results), &last, &mut acked).await;
@@ -362,9 +369,10 @@ async fn opened(
     resolver: &Resolver,
     trace: Option<TraceContext>,
     deadline: Instant,
+    compression: Compression,
 ) -> Result<(String, ProduceSender, ProduceResults), Error> {
     let picked = resolver.for_produce(deadline).await?;
-    match picked.client.within(trace).produce_stream().await {
+    match picked.client.within(trace).with_compression(compression).produce_stream().await {
         Ok((sender, results)) => Ok((picked.address, sender, results)),
         Err(error) => {
             resolver.failed(&picked.address);

@@ -224,6 +224,7 @@ impl Shared {
             in_flight_max: IN_FLIGHT_MAX,
             continue_on_error: false,
             tail_records_max,
+            ..Options::default()
         };
         let client = Client::connect_with(address, options)?.with_hints(self.ask.clone());
         known.clients.insert(address.to_owned(), client.clone());

@@ -142,7 +142,7 @@ mod tests {
     fn a_record_is_copied_as_it_is_with_the_places_where_it_was() {
         let sent = Record {
             value: "v".into(),
-            key: "k".into(),
+            key: Some("k".into()),
             headers: vec![Header { name: "h".into(), value: "1".into() }],
             timestamp_ms: Some(-3),
             r#type: 2,

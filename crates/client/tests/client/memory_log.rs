@@ -2,6 +2,7 @@
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use seedlog_api::ApiError;
+use seedlog_api::v1::StoredBatch;
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
@@ -88,6 +89,7 @@ impl MemoryLog {
         let address = listener.local_addr().to_string();
         seedlog_runtime::spawn(listener.serve(log.services(), pending()));
         let options = Options {
+            compression: seedlog_client::Compression::None,
             dialer: Dialer::default(),
             response_timeout: Duration::from_millis(500),
             in_flight_max: 4,
@@ -98,7 +100,7 @@ impl MemoryLog {
     }
 
     async fn append(&self, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
-        let records: Vec<_> = request.record.into_iter().chain(request.records).collect();
+        let records = records_of(&request);
         let first = records.first().ok_or(ApiError::EmptyRequest)?.value.clone();
         if let Some(index) = records.iter().position(|record| record.value == LARGE) {
             return Err(ApiError::RecordTooLarge { index, bytes: 2, max: 1 });
@@ -151,8 +153,10 @@ impl MemoryLog {
         let found = log.get(from..).unwrap_or_default();
         let record = found.first().ok_or(ApiError::OffsetOutOfRange { asked: from as u64, first: 0, next })?;
         if request.max_records > 0 {
-            let records = found.iter().take(request.max_records as usize).cloned().collect();
-            return Ok(ConsumeResponse { records, ..Default::default() });
+            let records: Vec<_> = found.iter().take(request.max_records as usize).cloned().collect();
+            let batch = seedlog_api::encode(&records, 0, Default::default())?.bytes().clone();
+            let batches = vec![StoredBatch { batch, first_offset: from as u64, ..Default::default() }];
+            return Ok(ConsumeResponse { records, batches, ..Default::default() });
         }
         Ok(ConsumeResponse { record: Some(record.clone()), ..Default::default() })
     }
@@ -218,7 +222,7 @@ impl Log for MemoryLog {
             if log.is_there().is_err() {
                 return None;
             }
-            let value = request.record.as_ref().map(|record| record.value.clone()).unwrap_or_default();
+            let value = records_of(&request).first().map(|record| record.value.clone()).unwrap_or_default();
             let in_answer = request.errors_in_answers;
             let answer = match log.append(request).await {
                 Ok(answer) if answer.repeated => wire(answer),
@@ -252,4 +256,8 @@ pub fn record(value: &str) -> Record {
 
 pub fn records(values: &[&str]) -> Vec<Record> {
     values.iter().map(|value| record(value)).collect()
+}
+
+fn records_of(request: &ProduceRequest) -> Vec<Record> {
+    StoredBatch { batch: request.batch.clone(), ..Default::default() }.decode_records().unwrap_or_default()
 }

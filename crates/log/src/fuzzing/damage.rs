@@ -2,10 +2,10 @@
 
 use super::Input;
 use super::reopen::{check_opens, dir, disk_of, files, tiny};
+use crate::Value;
 use crate::config::Config;
 use crate::open::open;
-use crate::reader::Record;
-use crate::state::batch::RecordBatch;
+use crate::state::batch::Append;
 use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ static LOGS: OnceLock<[Log; 2]> = OnceLock::new();
 struct Log {
     files: Vec<(String, Vec<u8>)>,
     entries: Vec<Entry>,
-    records: Vec<Record>,
+    records: Vec<Value>,
     /// The newest store, and the position of the seal at its end.
     seal: (String, usize),
 }
@@ -161,7 +161,7 @@ fn log(purged: bool) -> Log {
     let records = |term, index: u64| {
         let record = |at: u64| Bytes::from(vec![b'a' + (index % 26) as u8; (index * 37 + at * 11) as usize % 150]);
         let records: Vec<_> = (0..1 + index % 3).map(record).collect();
-        entry(term, index, Kind::Records, RecordBatch::from(records).encode())
+        entry(term, index, Kind::Records, Append::from(records).encode())
     };
     append(vec![entry(1, 0, Kind::Membership, "members".into()), entry(1, 1, Kind::Blank, Bytes::new())]);
     append((2..20).map(|index| records(1, index)).collect());
@@ -181,7 +181,7 @@ fn log(purged: bool) -> Log {
     let reader = &opened.reader;
     let entries = reader.entries(reader.first_index(), u64::MAX, usize::MAX).expect("it is sound");
     let end = opened.writer.fold.state.next_offset;
-    let records = reader.records(reader.first_offset_kept(), end, usize::MAX, usize::MAX).expect("it is sound");
+    let records = reader.values(reader.first_offset_kept(), end, usize::MAX, usize::MAX).expect("it is sound");
     let store = opened.writer.active.store_path.file_name().expect("a file").to_string_lossy().into_owned();
     let table = reader.segments.table();
     let before = reader.segments.checkpoint(&table, table.segments.len() - 1).expect("it is sound");

@@ -20,22 +20,22 @@ pub use input::Input;
 pub use store::store;
 
 use crate::segment::format::NUMBER_MAX;
-use crate::state::batch::RecordBatch;
+use crate::state::batch::Append;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::state::level::FeatureLevel;
 use bytes::Bytes;
 
-/// More entries than any input contains.
-const FOLDED_MAX: u64 = 1 << 20;
+/// More entries and records than any input contains.
+const FOLDED_MAX: u64 = 1 << 40;
 
 /// Decodes the payload of an entry. `decode` and `inspect` must agree, and the result must encode to the same bytes.
 pub fn payloads(payload: &[u8]) {
     let payload = Bytes::copy_from_slice(payload);
-    match (RecordBatch::decode(&payload), RecordBatch::inspect(&payload)) {
+    match (Append::decode(&payload), Append::inspect(&payload)) {
         (Ok(batch), Ok((conditions, count))) => {
-            assert_eq!((&batch.conditions, batch.records.len() as u32), (&conditions, count));
+            assert_eq!((&batch.conditions, batch.batch.count()), (&conditions, count));
             assert_eq!(batch.encode(), payload);
         }
         (decoded, inspected) => assert_eq!(decoded.unwrap_err(), inspected.unwrap_err()),

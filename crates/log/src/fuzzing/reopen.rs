@@ -1,15 +1,15 @@
 //! Opens a log several times and checks what must hold each time.
 
+use crate::Value;
 use crate::check::Torn;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
 use crate::open::{Opened, open};
-use crate::reader::Record;
 use crate::segment::format::NUMBER_MAX;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::verify::verify;
-use crate::{Identity, RecordBatch, Recovered};
+use crate::{Append, Identity, Recovered};
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ pub fn disk_of<'a>(files: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> SimD
 pub struct Contents {
     pub entries: Vec<Option<Entry>>,
     /// From the first record that a store contains.
-    pub records: Vec<Option<Record>>,
+    pub records: Vec<Option<Value>>,
     pub recovered: Recovered,
 }
 
@@ -109,7 +109,8 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
     let mut recovered = Recovered { torn, rewritten_states: Vec::new(), ..before.recovered.clone() };
     if !whole {
         // The first start may have scanned more segments to compute a missing state, and so found a higher committed
-        // index.
+        // index. The second start then reads an older state, which may be damaged.
+        recovered.rewritten_states = again.recovered.rewritten_states.clone();
         recovered.committed = again.recovered.committed;
         recovered.checkpoint = again.recovered.checkpoint.clone();
     }
@@ -154,7 +155,7 @@ fn contents(disk: &SimDisk) -> Vec<(PathBuf, Option<Vec<u8>>)> {
 fn next_entry(opened: &Opened) -> Entry {
     let last = opened.writer.last().unwrap_or_default();
     let id = EntryId { term: last.term, index: opened.reader.next_index() };
-    let payload = RecordBatch::from(vec![Bytes::from_static(b"one more")]).encode().into();
+    let payload = Append::from(vec![Bytes::from_static(b"one more")]).encode().into();
     Entry { id, kind: Kind::Records, time_ms: 0, payload }
 }
 
@@ -190,7 +191,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
         (first_index..next_index).map(entry).collect()
     };
     let (first_offset, end_offset) = (reader.first_offset_kept(), fold.state.next_offset);
-    let record = |offset| match reader.records(offset, end_offset, 1, usize::MAX) {
+    let record = |offset| match reader.values(offset, end_offset, 1, usize::MAX) {
         Ok(records) => {
             assert!(!whole || records.len() == 1, "record {offset} of {first_offset}..{end_offset}");
             records.into_iter().next().inspect(|record| assert_eq!(record.offset, offset))
@@ -201,7 +202,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
         }
     };
     let records: Vec<_> = if whole {
-        let all = reader.records(first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
+        let all = reader.values(first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, end_offset - first_offset);
         let (some, last) = (all.len() / 2, all.len().saturating_sub(1));
         for at in [0, some, last].into_iter().filter(|at| *at < all.len()) {

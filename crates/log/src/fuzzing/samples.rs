@@ -2,7 +2,7 @@
 
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
-use crate::state::batch::{Conditions, ProducerSequence, RecordBatch};
+use crate::state::batch::{Append, Conditions, ProducerSequence};
 use crate::state::checkpoint::Checkpoint;
 use crate::state::command::{Command, Fence, Retention};
 use crate::state::entry::{Entry, EntryId, Kind};
@@ -30,14 +30,14 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     samples
 }
 
-fn batches() -> [RecordBatch; 3] {
+fn batches() -> [Append; 3] {
     let producer =
         ProducerSequence { id: "p".into(), sequence: 0, gap_allowed: true, known_end: Some(0), generated: true };
     let all = Conditions { producer: Some(producer), expected_offset: Some(1), fencing_token: Some(7) };
     [
-        RecordBatch::from(vec![Bytes::from_static(b"one")]),
-        RecordBatch { conditions: all, records: vec![Bytes::new(), Bytes::from_static(b"two")] },
-        RecordBatch::default(),
+        Append::from(vec![Bytes::from_static(b"one")]),
+        Append { conditions: all, ..vec![Bytes::new(), Bytes::from_static(b"two")].into() },
+        Append::from(Vec::new()),
     ]
 }
 
@@ -49,7 +49,7 @@ fn folded(payloads: &[Bytes]) -> Checkpoint {
     };
     fold(Kind::Membership, &"members".into());
     for payload in payloads {
-        fold(if RecordBatch::inspect(payload).is_ok() { Kind::Records } else { Kind::Command }, payload);
+        fold(if Append::inspect(payload).is_ok() { Kind::Records } else { Kind::Command }, payload);
     }
     checkpoint
 }

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::purge::START_MAGIC;
 use crate::segment::files::STATE_MAGIC;
 use crate::segment::format::{BatchHeader, FrameHeader, NUMBER_MAX, StoreHeader, padded};
-use crate::state::batch::{Conditions, ProducerSequence, RecordBatch};
+use crate::state::batch::{Append, Conditions, ProducerSequence};
 use crate::state::checkpoint::Checkpoint;
 use crate::state::command::{Command, Fence, Retention};
 use crate::state::entry::{Entry, EntryId, Kind};
@@ -210,7 +210,7 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
                 let length = usize::from(input.u8() % 40);
                 Bytes::copy_from_slice(input.take(length))
             };
-            RecordBatch { conditions, records: (0..count).map(record).collect() }.encode()
+            Append { conditions, batch: (0..count).map(record).collect() }.encode()
         }
     }
 }

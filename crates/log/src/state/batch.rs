@@ -4,7 +4,7 @@
 use crate::state::entry::BadPayload;
 use crate::state::level::FeatureLevel;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use std::ops::Range;
+use seedlog_records::Batch;
 
 /// Maximum length of a producer id, in bytes.
 pub const PRODUCER_ID_BYTES_MAX: usize = 128;
@@ -12,13 +12,13 @@ pub const PRODUCER_ID_BYTES_MAX: usize = 128;
 /// The records of one produce call. The fold appends all of them or none.
 ///
 /// ```text
-/// | options length u32 | options | record count u32 | per record: length u32, bytes |   little endian
+/// | options length u32 | options | record batch |   the length is little endian
 /// ```
-/// This crate does not interpret the bytes of a record.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RecordBatch {
+/// This crate reads only the header of the batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Append {
     pub conditions: Conditions,
-    pub records: Vec<Bytes>,
+    pub batch: Batch,
 }
 
 /// The fold appends a batch only if all its conditions hold.
@@ -54,13 +54,6 @@ pub struct ProducerSequence {
     pub generated: bool,
 }
 
-/// A batch without conditions.
-impl From<Vec<Bytes>> for RecordBatch {
-    fn from(records: Vec<Bytes>) -> RecordBatch {
-        RecordBatch { conditions: Conditions::default(), records }
-    }
-}
-
 const PRODUCER: u8 = 1;
 const GAP_ALLOWED: u8 = 2;
 const EXPECTED_OFFSET: u8 = 4;
@@ -70,40 +63,33 @@ const GENERATED: u8 = 32;
 /// All flags that this version knows.
 const KNOWN: u8 = 63;
 
-impl RecordBatch {
+impl Append {
     /// # Panics
     /// If the producer id is empty or too long. The server checks this before.
     pub fn encode(&self) -> Bytes {
         let options = self.conditions.encoded_len();
-        let bytes: usize = self.records.iter().map(|r| 4 + r.len()).sum();
-        let mut out = BytesMut::with_capacity(8 + options + bytes);
+        let mut out = BytesMut::with_capacity(4 + options + self.batch.bytes().len());
         out.put_u32_le(options as u32);
         self.conditions.encode(&mut out);
-        out.put_u32_le(self.records.len() as u32);
-        for record in &self.records {
-            out.put_u32_le(record.len() as u32);
-            out.put_slice(record);
-        }
+        out.put_slice(self.batch.bytes());
         out.freeze()
     }
 
     /// # Errors
     /// If the bytes are not a valid batch. Unknown conditions are an error, because the meaning of the entry depends on
     /// them.
-    pub fn decode(payload: &Bytes) -> Result<RecordBatch, BadPayload> {
-        let mut records = Vec::new();
-        let conditions = walk(payload, |range| records.push(payload.slice(range)))?;
-        Ok(RecordBatch { conditions, records })
+    pub fn decode(payload: &Bytes) -> Result<Append, BadPayload> {
+        split(payload, |conditions, batch| {
+            Some(Append { conditions, batch: Batch::parse(payload.slice_ref(batch)).ok()? })
+        })
     }
 
-    /// The conditions and the number of records. Checks all bytes, but copies no record.
+    /// The conditions and the number of records.
     ///
     /// # Errors
-    /// As [`RecordBatch::decode`].
+    /// As [`Append::decode`].
     pub fn inspect(payload: &[u8]) -> Result<(Conditions, u32), BadPayload> {
-        let mut count = 0;
-        let conditions = walk(payload, |_| count += 1)?;
-        Ok((conditions, count))
+        split(payload, |conditions, batch| Some((conditions, Batch::count_of(batch).ok()?)))
     }
 }
 
@@ -114,19 +100,14 @@ pub(crate) fn unknown_flags(payload: &[u8]) -> Option<u8> {
     Some(flags & !KNOWN).filter(|unknown| *unknown != 0)
 }
 
-fn walk(payload: &[u8], mut record: impl FnMut(Range<usize>)) -> Result<Conditions, BadPayload> {
-    let bad = || BadPayload { what: "record batch", length: payload.len() };
-    let mut rest = payload;
-    let options = rest.try_get_u32_le().map_err(|_| bad())? as usize;
-    let (options, mut rest) = rest.split_at_checked(options).ok_or_else(bad)?;
-    let conditions = Conditions::decode(options).ok_or_else(bad)?;
-    for _ in 0..rest.try_get_u32_le().map_err(|_| bad())? {
-        let length = rest.try_get_u32_le().map_err(|_| bad())? as usize;
-        let start = payload.len() - rest.len();
-        rest = rest.get(length..).ok_or_else(bad)?;
-        record(start..start + length);
-    }
-    if rest.is_empty() { Ok(conditions) } else { Err(bad()) }
+/// Passes the conditions and the bytes of the batch to `read`.
+fn split<T>(payload: &[u8], read: impl FnOnce(Conditions, &[u8]) -> Option<T>) -> Result<T, BadPayload> {
+    let parts = payload
+        .split_first_chunk()
+        .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+    parts
+        .and_then(|(options, batch)| read(Conditions::decode(options)?, batch))
+        .ok_or(BadPayload { what: "record batch", length: payload.len() })
 }
 
 impl Conditions {
@@ -213,7 +194,7 @@ impl Conditions {
 mod tests {
     use super::*;
 
-    fn batches() -> Vec<RecordBatch> {
+    fn batches() -> Vec<Append> {
         let producer = |gap_allowed| ProducerSequence {
             id: "p".into(),
             sequence: u64::MAX,
@@ -230,7 +211,7 @@ mod tests {
         ];
         let records = [vec![], vec![Bytes::new()], vec![Bytes::from("a"), Bytes::from("bc")]];
         let both = |conditions: &Conditions| {
-            records.clone().map(|records| RecordBatch { conditions: conditions.clone(), records })
+            records.clone().map(|records| Append { conditions: conditions.clone(), ..records.into() })
         };
         conditions.iter().flat_map(both).collect()
     }
@@ -239,15 +220,11 @@ mod tests {
     fn a_batch_round_trips_and_no_prefix_of_it_does() {
         for batch in batches() {
             let bytes = batch.encode();
-            assert_eq!(RecordBatch::decode(&bytes), Ok(batch.clone()));
-            let inspected = (batch.conditions.clone(), batch.records.len() as u32);
-            assert_eq!(RecordBatch::inspect(&bytes), Ok(inspected));
-            assert_eq!(
-                bytes.len(),
-                8 + batch.conditions.encoded_len() + batch.records.iter().map(|r| 4 + r.len()).sum::<usize>()
-            );
+            assert_eq!(Append::decode(&bytes), Ok(batch.clone()));
+            let inspected = (batch.conditions.clone(), batch.batch.count());
+            assert_eq!(Append::inspect(&bytes), Ok(inspected));
             for end in 0..bytes.len() {
-                assert!(RecordBatch::decode(&bytes.slice(..end)).is_err());
+                assert!(Append::decode(&bytes.slice(..end)).is_err());
             }
         }
     }
@@ -257,8 +234,8 @@ mod tests {
         let later = 64;
         let without_producer = [GAP_ALLOWED, KNOWN_END, GENERATED];
         for flags in [&[later][..], &without_producer].concat() {
-            let bytes = [&[1, 0, 0, 0, flags][..], &[0, 0, 0, 0]].concat();
-            assert!(RecordBatch::inspect(&bytes).is_err(), "{flags}");
+            let bytes = [&[1, 0, 0, 0, flags][..], Batch::from_iter(["a"]).bytes()].concat();
+            assert!(Append::inspect(&bytes).is_err(), "{flags}");
         }
     }
 }

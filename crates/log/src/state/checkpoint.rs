@@ -54,22 +54,13 @@ impl Checkpoint {
     /// | fencing token u64 | token required u8 | retention bytes u64 | retention age u64 |
     /// | producers | ages | membership length u32 | membership |
     /// ```
-    /// Each feature level from the second on has these fields, and perhaps more at the end. Any version can read the
-    /// level, to say that it is too old. The first level has no field for the level. There, version 3 has ages, and
-    /// version 2 has none.
+    /// Each feature level has these fields, and perhaps more at the end. Any version can read the level, to say that it
+    /// is too old.
     pub fn encode(&self) -> Bytes {
         let State { next_offset, first_offset, time_ms, level, fence, retention, ages, producers } = &self.state;
-        let has_ages = *ages != Ages::default();
         let mut out = BytesMut::with_capacity(128 + self.membership.len());
-        let version = match has_ages {
-            _ if !level.is_first() => VERSION,
-            true => VERSION_WITHOUT_LEVEL,
-            false => VERSION_WITHOUT_AGES,
-        };
-        out.put_u8(version);
-        if version == VERSION {
-            out.put_u32_le(level.0);
-        }
+        out.put_u8(VERSION);
+        out.put_u32_le(level.0);
         for id in [self.last, self.membership_id] {
             out.put_u8(u8::from(id.is_some()));
             out.put_u64_le(id.unwrap_or_default().term);
@@ -83,9 +74,7 @@ impl Checkpoint {
         out.put_u64_le(retention.bytes_max);
         out.put_u64_le(retention.age_ms_max);
         producers.encode(&mut out);
-        if version != VERSION_WITHOUT_AGES {
-            ages.encode(&mut out);
-        }
+        ages.encode(&mut out);
         out.put_u32_le(self.membership.len() as u32);
         out.put_slice(&self.membership);
         out.freeze()
@@ -93,10 +82,7 @@ impl Checkpoint {
 
     /// The feature level of an encoded checkpoint. This version may be too old for the other fields.
     pub fn level(bytes: &[u8]) -> Option<FeatureLevel> {
-        match bytes.split_first()? {
-            (&VERSION, rest) => Some(FeatureLevel(u32::from_le_bytes(*rest.first_chunk()?))),
-            _ => Some(FeatureLevel::FIRST),
-        }
+        Some(FeatureLevel(u32::from_le_bytes(*bytes.strip_prefix(&[VERSION])?.first_chunk()?)))
     }
 
     /// # Errors
@@ -105,11 +91,8 @@ impl Checkpoint {
         let bad = || BadPayload { what: "checkpoint", length: bytes.len() };
         let mut rest = bytes;
         let level = Checkpoint::level(bytes).filter(|level| *level <= FeatureLevel::SUPPORTED).ok_or_else(bad)?;
-        let version = rest.get_u8();
-        if version == VERSION {
-            rest.advance(4);
-        }
-        if !(VERSION_WITHOUT_AGES..=VERSION).contains(&version) || rest.len() < FIXED_BYTES {
+        rest.advance(5);
+        if rest.len() < FIXED_BYTES {
             return Err(bad());
         }
         let mut id = || match (rest.get_u8(), rest.get_u64_le(), rest.get_u64_le()) {
@@ -126,10 +109,7 @@ impl Checkpoint {
         let fence = Fence { token, required: required == 1 };
         let retention = Retention { bytes_max: rest.get_u64_le(), age_ms_max: rest.get_u64_le() };
         let producers = Arc::new(Producers::decode(&mut rest).ok_or_else(bad)?);
-        let ages = match version {
-            VERSION_WITHOUT_AGES => Ages::default(),
-            _ => Ages::decode(&mut rest).ok_or_else(bad)?,
-        };
+        let ages = Ages::decode(&mut rest).ok_or_else(bad)?;
         let state = State { next_offset, first_offset, time_ms, level, fence, retention, ages, producers };
         let numbers = [last.map_or(0, |last| last.index), state.next_offset];
         let (first_offset, aged_offset) = (state.first_offset, state.ages.older_than(0));
@@ -144,8 +124,6 @@ impl Checkpoint {
 }
 
 const VERSION: u8 = 4;
-const VERSION_WITHOUT_LEVEL: u8 = 3;
-const VERSION_WITHOUT_AGES: u8 = 2;
 /// Length of the fields between the version and the producers.
 const FIXED_BYTES: usize = 2 * 17 + 3 * 8 + 9 + 2 * 8;
 
@@ -194,7 +172,6 @@ mod tests {
         };
         let mut without_ages = full.clone();
         without_ages.state.ages = Ages::default();
-        assert_eq!((without_ages.encode()[0], full.encode()[0]), (VERSION_WITHOUT_AGES, VERSION_WITHOUT_LEVEL));
         let mut of_a_level = full.clone();
         of_a_level.state.level = FeatureLevel(FeatureLevel::SUPPORTED.0 + 1);
         assert_eq!(Checkpoint::level(&of_a_level.encode()), Some(of_a_level.state.level));

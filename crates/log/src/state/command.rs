@@ -77,7 +77,7 @@ impl Command {
         match self {
             Command::RaiseLevel { level, .. } => level,
             #[cfg(feature = "next_version")]
-            Command::Next => FeatureLevel(2),
+            Command::Next => FeatureLevel::SUPPORTED,
             _ => FeatureLevel::FIRST,
         }
     }

@@ -20,7 +20,7 @@ impl std::fmt::Display for EntryId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// The records of one produce call. The payload is a [`crate::RecordBatch`].
+    /// The records of one produce call. The payload is a [`crate::Append`].
     Records = 1,
     /// The entry that a new leader appends first. It has no payload.
     Blank = 2,

@@ -10,7 +10,7 @@
 //! - a flag of a batch: [`Conditions::level`](crate::Conditions::level)
 //! - a field of the checkpoint: write it only if the state has the new level
 
-use crate::state::batch::{RecordBatch, unknown_flags};
+use crate::state::batch::{Append, unknown_flags};
 use crate::state::command::{Command, unknown_tag};
 use crate::state::entry::{BadPayload, Kind};
 use serde::{Deserialize, Serialize};
@@ -21,15 +21,11 @@ use std::fmt;
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster.
-    pub const FIRST: FeatureLevel = FeatureLevel(1);
+    /// The level of a new cluster. Development versions with another format of records had level 1.
+    pub const FIRST: FeatureLevel = FeatureLevel(2);
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 2 } else { 1 });
-
-    pub fn is_first(&self) -> bool {
-        *self == FeatureLevel::FIRST
-    }
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 3 } else { 2 });
 }
 
 impl Default for FeatureLevel {
@@ -62,7 +58,7 @@ pub fn needed_level(kind: Kind, payload: &[u8]) -> Result<FeatureLevel, Unreadab
         Kind::Blank | Kind::Membership => Ok(FeatureLevel::FIRST),
         Kind::Records => match unknown_flags(payload) {
             Some(value) => Err(Unreadable::Unknown { what: "condition flags", value }),
-            None => Ok(RecordBatch::inspect(payload)?.0.level()),
+            None => Ok(Append::inspect(payload)?.0.level()),
         },
         Kind::Command => match unknown_tag(payload) {
             Some(value) => Err(Unreadable::Unknown { what: "command", value }),

@@ -2,7 +2,7 @@
 //! randomness, so all replicas get the same state.
 
 use crate::state::ages::Ages;
-use crate::state::batch::{Conditions, ProducerSequence, RecordBatch};
+use crate::state::batch::{Append, Conditions, ProducerSequence};
 use crate::state::command::{Command, Fence, Retention};
 use crate::state::entry::{BadPayload, Entry, Kind};
 use crate::state::level::FeatureLevel;
@@ -119,7 +119,7 @@ impl State {
         let outcome = match entry.kind {
             Kind::Blank | Kind::Membership => Outcome::Nothing,
             Kind::Records => {
-                let (conditions, count) = RecordBatch::inspect(&entry.payload)?;
+                let (conditions, count) = Append::inspect(&entry.payload)?;
                 let outcome = self.decide_records(&conditions, count);
                 appended_by = conditions.producer.filter(|_| matches!(outcome, Outcome::Appended { .. }));
                 outcome

@@ -1,7 +1,7 @@
 //! Helpers for all tests here: a small log on a simulated disk.
 
 use bytes::Bytes;
-use seedlog_log::{Command, Config, Entry, EntryId, Kind, OpenError, Opened, RecordBatch, open};
+use seedlog_log::{Append, Command, Config, Entry, EntryId, Kind, OpenError, Opened, open};
 use seedlog_runtime::disk::sim::{CrashAt, Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ pub fn fail_next_sync(disk: &SimDisk) {
 
 pub fn records(term: u64, index: u64, values: &[&str]) -> Entry {
     let records: Vec<_> = values.iter().map(|value| Bytes::copy_from_slice(value.as_bytes())).collect();
-    entry(term, index, Kind::Records, RecordBatch::from(records).encode())
+    entry(term, index, Kind::Records, Append::from(records).encode())
 }
 
 pub fn trim(term: u64, index: u64, first_offset: u64) -> Entry {
@@ -66,7 +66,7 @@ pub fn values(opened: &Opened) -> Vec<String> {
     let from = opened.reader.first_offset_kept();
     let mut out = Vec::new();
     loop {
-        let read = opened.reader.records(from + out.len() as u64, u64::MAX, 3, 64).unwrap();
+        let read = opened.reader.values(from + out.len() as u64, u64::MAX, 3, 64).unwrap();
         if read.is_empty() {
             return out;
         }

@@ -6,7 +6,7 @@
 use crate::common::{dir, entry, reopen, trim};
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{Checkpoint, Config, Entry, Kind, Opened, PurgedFiles, RecordBatch, verify};
+use seedlog_log::{Append, Checkpoint, Config, Entry, Kind, Opened, PurgedFiles, verify};
 use seedlog_runtime::disk::SimDisk;
 
 #[derive(Debug, Clone)]
@@ -263,7 +263,7 @@ impl World {
             Bytes::from(bytes)
         };
         let records: Vec<_> = sizes.iter().enumerate().map(|(nth, size)| fill(nth, *size)).collect();
-        let payload = if sizes.is_empty() { Bytes::new() } else { RecordBatch::from(records).encode() };
+        let payload = if sizes.is_empty() { Bytes::new() } else { Append::from(records).encode() };
         // The leader's clock can be wrong: here it goes back every few entries.
         Entry { time_ms: 1_000 + index * 7 - index % 5 * 20, ..entry(self.model.term, index, kind, payload) }
     }
@@ -311,18 +311,20 @@ impl World {
             assert_eq!((read.id, read.kind, &read.payload), (entry.id, entry.kind, &entry.payload));
             assert_eq!(read.time_ms, before.state.time_ms);
             if entry.kind == Kind::Records {
-                let batch = RecordBatch::decode(&entry.payload).unwrap();
-                records.extend((offset..).zip(batch.records));
+                let written = Append::decode(&entry.payload).unwrap().batch.records(0).unwrap();
+                records.extend(
+                    (offset..).zip(written.from(0).map(|it| written.bytes().slice_ref(it.unwrap().value.unwrap()))),
+                );
             }
         }
         assert_eq!(before, fold);
         for at in 0..records.len() {
             let (offset, bytes) = &records[at];
-            let found = opened.reader.records(*offset, u64::MAX, 2, usize::MAX).unwrap();
+            let found = opened.reader.values(*offset, u64::MAX, 2, usize::MAX).unwrap();
             assert_eq!((found[0].offset, &found[0].bytes), (*offset, bytes));
             assert_eq!(found.len(), 2.min(records.len() - at));
         }
-        let past = opened.reader.records(fold.state.next_offset, u64::MAX, 1, 1).unwrap();
+        let past = opened.reader.values(fold.state.next_offset, u64::MAX, 1, 1).unwrap();
         assert!(past.is_empty());
     }
 }

@@ -89,7 +89,7 @@ fn a_flipped_byte_anywhere_before_the_last_batch_is_refused_and_named() {
         let before = disk.cached_bytes(&store);
         let Err(OpenError::Damaged(damage)) = reopen(&disk, &tiny()) else { panic!("{value} flipped and not refused") };
         assert_eq!((damage.file.as_path(), damage.first_offset), (store.as_path(), offset as u64));
-        assert!(damage.position <= position && position < damage.position + 100, "{damage}");
+        assert!(damage.position <= position && position < damage.position + 160, "{damage}");
         assert_eq!(disk.cached_bytes(&store), before, "a refused start changed the file");
         assert!(!verify(&disk, &dir()).unwrap().is_sound());
         disk.corrupt(&store, position, 0x20);
@@ -166,9 +166,9 @@ fn damage_in_a_segment_that_was_not_checked_at_start_is_never_served() {
     let store = stores(&disk).remove(0);
     disk.corrupt(&store, position_of(&disk, &store, "first"), 1);
     let opened = reopen(&disk, &Config { start_check_bytes_max: 0, ..tiny() }).unwrap();
-    let Err(ReadError::Damaged(damage)) = opened.reader.records(0, 1, 1, 100) else { panic!("served") };
+    let Err(ReadError::Damaged(damage)) = opened.reader.values(0, 1, 1, 100) else { panic!("served") };
     assert_eq!((damage.file, damage.first_offset), (store, 0));
-    assert_eq!(opened.reader.records(8, 9, 1, 100).unwrap()[0].bytes, "i");
+    assert_eq!(opened.reader.values(8, 9, 1, 100).unwrap()[0].bytes, "i");
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn a_salted_store_is_not_fooled_by_records_that_look_like_batches() {
     for seed in 0..100 {
         let (disk, mut opened) = log_of(&["a"]);
         let record = bytes::Bytes::from([vec![b'x'; 600], copy.clone()].concat());
-        let batch = seedlog_log::RecordBatch::from(vec![record]).encode();
+        let batch = seedlog_log::Append::from(vec![record]).encode();
         opened.writer.write(&[crate::common::entry(1, 1, seedlog_log::Kind::Records, batch)]).unwrap();
         disk.power_loss(seed);
         reopen(&disk, &tiny()).unwrap();

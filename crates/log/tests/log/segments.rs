@@ -7,8 +7,8 @@ use crate::common::{append, entry, tiny, values};
 use crate::test_disk::TestDisk;
 use bytes::Bytes;
 use seedlog_log::{
-    Conditions, Config, Examined, Kind, Opened, ProducerSequence, ReadError, RecordBatch, Scrub, Scrubbed,
-    SegmentRepairer, open,
+    Append, Conditions, Config, Examined, Kind, Opened, ProducerSequence, ReadError, Scrub, Scrubbed, SegmentRepairer,
+    open,
 };
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -144,12 +144,12 @@ fn a_segment_whose_files_are_gone_before_a_read_opens_them_is_trimmed_and_not_da
         let first = root.path().join(format!("{:020}.{extension}", 0));
         *disk.before_open.lock().unwrap() = Some((first, Box::new(purge)));
         // The read finds the segment in the log, and the purge comes before it opens the file.
-        let read = reader.records(2, 60, 1, 100);
+        let read = reader.values(2, 60, 1, 100);
         assert!(disk.before_open.lock().unwrap().is_none());
         if extension == "store" {
             assert!(matches!(read, Err(ReadError::Trimmed { offset: 2, .. })), "{read:?}");
         }
-        assert!(matches!(reader.records(2, 60, 1, 100), Err(ReadError::Trimmed { offset: 2, .. })));
+        assert!(matches!(reader.values(2, 60, 1, 100), Err(ReadError::Trimmed { offset: 2, .. })));
         assert!(matches!(reader.entries(2, 3, 100), Err(ReadError::Purged { index: 2, .. })));
     }
 }
@@ -234,7 +234,7 @@ fn kept_by_a_log_of(segments: usize) -> isize {
         let id = Bytes::from(format!("producer {:0100}", index % 200));
         let producer = ProducerSequence { id, sequence: index, gap_allowed: true, ..Default::default() };
         let conditions = Conditions { producer: Some(producer), ..Conditions::default() };
-        let batch = RecordBatch { conditions, records: vec![Bytes::from_static(b"record")] };
+        let batch = Append { conditions, ..vec![Bytes::from_static(b"record")].into() };
         opened.writer.write(&[entry(1, index, Kind::Records, batch.encode())]).unwrap();
         opened.writer.sync().unwrap();
         opened.writer.set_committed(index);

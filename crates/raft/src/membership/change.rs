@@ -109,7 +109,7 @@ impl Membership {
             Change::TransferToFurthest(v1::Furthest {}) => self.transfer_here(None).await,
             Change::RaiseLevel(v1::RaiseLevel {}) => self.raise_level_here().await,
             Change::Replace(v1::Replace { old, new, rpc_addr, name, feature_level }) => {
-                let level = FeatureLevel(feature_level.max(1));
+                let level = FeatureLevel(feature_level).max(FeatureLevel::FIRST);
                 let non_member = (!rpc_addr.is_empty()).then_some(Peer { name, rpc_addr, level });
                 self.replace_here(old, new, non_member).await
             }

@@ -38,7 +38,7 @@ async fn produce(node: &Node, numbers: std::ops::Range<u64>) {
 async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
     let mut at = offsets.start;
     while at < offsets.end {
-        for read in node.partition().read(at, 7, 1 << 20).await.unwrap() {
+        for read in seedlog_log::values(&node.partition().read(at, 7, 1 << 20).await.unwrap(), at) {
             assert_eq!((read.offset, read.bytes), (at, record(at)));
             at += 1;
         }
@@ -137,7 +137,10 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         let (number, produced) = call.await.unwrap();
         let produced = produced.unwrap();
         assert_eq!(produced.count, 2);
-        let read = node.partition().read(produced.first_offset, 2, usize::MAX).await.unwrap();
+        let read = seedlog_log::values(
+            &node.partition().read(produced.first_offset, 2, usize::MAX).await.unwrap(),
+            produced.first_offset,
+        );
         assert_eq!(read.iter().map(|r| r.bytes.clone()).collect::<Vec<_>>(), [record(number), record(number + 1)]);
         offsets.push(produced.first_offset);
     }
@@ -229,7 +232,7 @@ async fn invalid_records_are_refused_before_they_are_proposed() {
     let node = start(dir.path(), NodeConfig { produce_bytes_max: 100, ..config() }).await;
     assert_eq!(node.partition().produce(vec![]).await, Err(ProduceError::Empty));
     let large = vec![Bytes::from(vec![0; 100])];
-    assert_eq!(node.partition().produce(large).await, Err(ProduceError::TooLarge { bytes: 112, max: 100 }));
+    assert_eq!(node.partition().produce(large).await, Err(ProduceError::TooLarge { bytes: 170, max: 100 }));
     assert_eq!(node.partition().range(), (0, 0));
     node.shutdown().await;
     assert_eq!(node.partition().produce(vec![record(0)]).await, Err(ProduceError::Stopped(StopReason::Shutdown)));

@@ -130,7 +130,9 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
     let readers: Vec<_> = (0..READERS)
         .map(|_| {
             let node = node.clone();
-            tokio::spawn(async move { node.partition().read(0, 1, 1).await.unwrap()[0].bytes.clone() })
+            tokio::spawn(async move {
+                seedlog_log::values(&node.partition().read(0, 1, 1).await.unwrap(), 0)[0].bytes.clone()
+            })
         })
         .collect();
     // Lets all readers ask for the record.

@@ -50,7 +50,7 @@ impl Budget {
         (self.0 / 16).min(32 * MIB)
     }
 
-    /// The size of the cache of the newest entries.
+    /// The size of the cache of the newest entries, and of that of decompressed batches.
     pub fn recent_bytes(self) -> usize {
         self.in_flight_bytes() / 2
     }

@@ -50,11 +50,11 @@ struct ProduceIn {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecordIn {
+    /// Null makes a tombstone.
     #[serde(default, deserialize_with = "given")]
-    value: Option<String>,
+    value: Option<Option<String>>,
     #[serde(default, deserialize_with = "given")]
     value_text: Option<String>,
-    #[serde(default, deserialize_with = "given")]
     key: Option<String>,
     #[serde(default, deserialize_with = "given")]
     key_text: Option<String>,
@@ -104,7 +104,7 @@ struct Consumed {
 pub struct RecordOut {
     offset: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
+    value: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_text: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -151,7 +151,8 @@ impl RecordOut {
             _ => (Some(STANDARD.encode(bytes)), None),
         };
         let (value, value_text) = shown(&record.value);
-        let (key, key_text) = if record.key.is_empty() { (None, None) } else { shown(&record.key) };
+        let (key, key_text) = record.key.as_ref().map_or((None, None), shown);
+        let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
         RecordOut {
             offset: record.offset,
             value,
@@ -270,14 +271,17 @@ fn bytes(
 
 fn record(given: RecordIn, place: impl Fn() -> String) -> Result<Record, BadBody> {
     let missing = |field| BadBody::Field { field, what: "has no value: set value (base64) or value_text" };
-    let value = bytes(given.value, given.value_text, &place, "value")?.ok_or_else(|| missing(place()))?;
-    let key = bytes(given.key, given.key_text, &place, "key")?.unwrap_or_default();
+    let tombstone = given.value == Some(None);
+    let value = bytes(given.value.map(Option::unwrap_or_default), given.value_text, &place, "value")?
+        .ok_or_else(|| missing(place()))?;
+    let key = bytes(given.key, given.key_text, &place, "key")?;
     let headers = given.headers.into_iter().enumerate().map(|(index, Object(HeaderIn { name, value, value_text }))| {
         let place = || format!("{}.headers[{index}]", place());
         let value = bytes(value, value_text, &place, "value")?.ok_or_else(|| missing(place()))?;
         Ok(Header { name, value })
     });
     Ok(Record {
+        tombstone,
         value,
         key,
         headers: headers.collect::<Result<_, BadBody>>()?,
@@ -307,13 +311,13 @@ mod tests {
         let header = Header { name: "n".into(), value: "v".into() };
         let first = Record {
             value: "hi".into(),
-            key: "k".into(),
+            key: Some("k".into()),
             headers: vec![header],
             timestamp_ms: Some(-5),
             r#type: 7,
             ..Record::default()
         };
-        let second = Record { value: "ü".into(), key: "ä".into(), ..Record::default() };
+        let second = Record { value: "ü".into(), key: Some("ä".into()), ..Record::default() };
         let wanted = ProduceRequest {
             records: vec![first, second],
             expected_offset: Some(0),

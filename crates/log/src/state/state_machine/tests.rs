@@ -43,7 +43,7 @@ fn entry(index: u64, word: &str) -> Entry {
         None => (None, word),
     };
     let conditions = Conditions { producer, expected_offset: offset, fencing_token: token };
-    let batch = RecordBatch { conditions, records: vec![Bytes::new(); count.parse().unwrap()] };
+    let batch = Append { conditions, ..vec![Bytes::new(); count.parse().unwrap()].into() };
     Entry { id, kind: Kind::Records, time_ms: 0, payload: batch.encode().into() }
 }
 

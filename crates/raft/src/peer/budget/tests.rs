@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::{
-    BATCHES_MAX, Checkpoint, Conditions, EntryId, FeatureLevel, Identity, Kind, PRODUCER_ID_BYTES_MAX,
-    ProducerSequence, RecordBatch, producers_max,
+    Append, BATCHES_MAX, Checkpoint, Conditions, EntryId, FeatureLevel, Identity, Kind, PRODUCER_ID_BYTES_MAX,
+    ProducerSequence, producers_max,
 };
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use std::collections::BTreeMap;
@@ -97,7 +97,7 @@ fn the_largest_checkpoint_fits_into_a_message() {
             let generated = number % 2 == 1;
             let producer = Some(ProducerSequence { id, sequence, generated, ..ProducerSequence::default() });
             let conditions = Conditions { producer, ..Conditions::default() };
-            let payload = RecordBatch { conditions, records: vec![Bytes::new()] }.encode();
+            let payload = Append { conditions, ..vec![Bytes::new()].into() }.encode();
             let id = EntryId { term: 1, index: checkpoint.next_index() };
             checkpoint.apply(&Entry { id, kind: Kind::Records, time_ms: 0, payload: payload.into() }).unwrap();
         }

@@ -14,7 +14,7 @@ use openraft::storage::RaftStateMachine as _;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{RaftSnapshotBuilder as _, StorageError};
-use seedlog_log::{EntryId, RecordBatch};
+use seedlog_log::{Append, EntryId};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use std::path::Path;
 
@@ -98,7 +98,7 @@ async fn openrafts_suite() {
 }
 
 fn records(term: u64, index: u64) -> RaftEntry {
-    let payload = RecordBatch::from(vec![Bytes::from(format!("{term}.{index}"))]).encode();
+    let payload = Append::from(vec![Bytes::from(format!("{term}.{index}"))]).encode();
     let proposal = Proposal::new(false, 0, payload.into());
     RaftEntry::new(types::log_id(EntryId { term, index }), Payload::Normal(proposal))
 }
@@ -236,7 +236,7 @@ async fn entries_from_the_disk_and_from_memory_share_one_limit() {
     for sum in 0..sizes.len().pow(4) {
         let (mut store, _state_machine) = open(&SimDisk::new(1));
         let entry = |index: u64| {
-            let payload = RecordBatch::from(vec![vec![0; sizes[sum >> (2 * index) & 3]].into()]).encode();
+            let payload = Append::from(vec![vec![0; sizes[sum >> (2 * index) & 3]].into()]).encode();
             let proposal = Proposal::new(false, 0, payload.into());
             RaftEntry::new(types::log_id(EntryId { term: 1, index }), Payload::Normal(proposal))
         };

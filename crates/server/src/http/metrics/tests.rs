@@ -162,7 +162,9 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
     let text = scrape(starting()).await;
     check(&text, &FROM_THE_START_ON);
     assert!(text.contains(&format!("seedlog_build_info{{version=\"{VERSION}\"}} 1\n")), "{text}");
-    let samples = text.lines().filter(|line| line.starts_with("seedlog_") && !line.starts_with("seedlog_build_info"));
+    let samples = text
+        .lines()
+        .filter(|line| line.starts_with("seedlog_") && !line.contains("build_info") && !line.contains("_limit"));
     samples.for_each(|line| assert_eq!(line.split_once(' ').unwrap().1.parse(), Ok(0.0), "{line}"));
 }
 

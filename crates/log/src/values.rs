@@ -1,0 +1,45 @@
+//! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module: its
+//! log never looks behind the header of a batch.
+
+use crate::{Append, Conditions, ReadError, Reader, StoredBatch};
+use bytes::Bytes;
+
+/// The value of a record, with its place in the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Value {
+    pub offset: u64,
+    pub term: u64,
+    pub append_time_ms: u64,
+    pub bytes: Bytes,
+}
+
+/// Records with these values, without conditions.
+impl From<Vec<Bytes>> for Append {
+    fn from(values: Vec<Bytes>) -> Append {
+        Append { conditions: Conditions::default(), batch: values.iter().collect() }
+    }
+}
+
+/// The values of the batches from the offset `from` on. Records that do not decode are missing.
+pub fn values(batches: &[StoredBatch], from: u64) -> Vec<Value> {
+    let mut values = Vec::new();
+    for stored @ &StoredBatch { first_offset, term, append_time_ms, .. } in batches {
+        let Ok(records) = stored.batch.records(crate::segment::format::PAYLOAD_BYTES_MAX) else { continue };
+        for record in records.from(stored.before(from)).flatten() {
+            let bytes = records.bytes().slice_ref(record.value.unwrap_or_default());
+            values.push(Value { offset: first_offset + u64::from(record.index), term, append_time_ms, bytes });
+        }
+    }
+    values
+}
+
+impl Reader {
+    /// At most `count_max` values of `from..end`.
+    ///
+    /// # Errors
+    /// As [`Reader::batches`].
+    pub fn values(&self, from: u64, end: u64, count_max: usize, bytes_max: usize) -> Result<Vec<Value>, ReadError> {
+        let end = end.min(from.saturating_add(count_max as u64));
+        Ok(values(&self.batches(from, end, bytes_max)?, from).into_iter().filter(|value| value.offset < end).collect())
+    }
+}

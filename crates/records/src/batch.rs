@@ -1,0 +1,138 @@
+//! [`Batch`]: a header and its records. All numbers of the header are big endian.
+//!
+//! ```text
+//!  0  base offset       i64     21  attributes         u16     43  producer id     i64
+//!  8  length from 12 on i32     23  last offset delta  i32     51  producer epoch  i16
+//! 12  leader epoch      i32     27  base timestamp     i64     53  base sequence   i32
+//! 16  magic: 2          i8      35  max timestamp      i64     57  record count    i32
+//! 17  CRC-32C from 21   u32                                    61  the records, compressed together
+//! ```
+
+use crate::{BadBatch, Compression, Record, Records};
+use bytes::Bytes;
+
+pub const HEADER_BYTES: usize = 61;
+pub(crate) const LENGTH: usize = 8;
+pub(crate) const LEADER_EPOCH: usize = 12;
+pub(crate) const MAGIC: usize = 16;
+const CRC: usize = 17;
+pub(crate) const ATTRIBUTES: usize = 21;
+pub(crate) const LAST_OFFSET_DELTA: usize = 23;
+pub(crate) const BASE_TIMESTAMP: usize = 27;
+pub(crate) const MAX_TIMESTAMP: usize = 35;
+pub(crate) const PRODUCER_ID: usize = 43;
+pub(crate) const COUNT: usize = 57;
+
+/// The bytes of exactly one batch, whose header is consistent. Cheap to clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch(pub(crate) Bytes);
+
+impl Batch {
+    /// Checks the header, and nothing behind it.
+    ///
+    /// # Errors
+    /// As [`Batch::count_of`].
+    pub fn parse(bytes: Bytes) -> Result<Batch, BadBatch> {
+        Batch::count_of(&bytes).map(|_| Batch(bytes))
+    }
+
+    /// The number of records according to the header.
+    ///
+    /// # Errors
+    /// If the version is not 2, or if the length or the two counts do not fit.
+    pub fn count_of(bytes: &[u8]) -> Result<u32, BadBatch> {
+        if bytes.len() < HEADER_BYTES {
+            return Err(BadBatch::Short { bytes: bytes.len() });
+        }
+        let number = |at| i32::from_be_bytes(get(bytes, at));
+        expect("magic byte", bytes[MAGIC].into(), 2)?;
+        expect("length", number(LENGTH).into(), (bytes.len() - LEADER_EPOCH) as i64)?;
+        let count = u32::try_from(number(COUNT)).map_err(|_| BadBatch::Count { found: number(COUNT) })?;
+        expect("last offset delta", number(LAST_OFFSET_DELTA).into(), i64::from(count) - 1)?;
+        Ok(count)
+    }
+
+    pub fn bytes(&self) -> &Bytes {
+        &self.0
+    }
+
+    pub fn count(&self) -> u32 {
+        u32::from_be_bytes(get(&self.0, COUNT))
+    }
+
+    /// The id of an idempotent producer of Kafka.
+    pub fn producer_id(&self) -> Option<u64> {
+        i64::from_be_bytes(get(&self.0, PRODUCER_ID)).try_into().ok()
+    }
+
+    /// # Errors
+    /// If the attributes have anything but a known codec.
+    pub fn compression(&self) -> Result<Compression, BadBatch> {
+        let found = u16::from_be_bytes(get(&self.0, ATTRIBUTES));
+        Compression::ALL.get(usize::from(found)).copied().ok_or(BadBatch::Attributes { found })
+    }
+
+    /// Decompresses the records. Without a codec, nothing is copied and `bytes_max` does not apply.
+    ///
+    /// # Errors
+    /// If the records do not decompress, or have more than `bytes_max` bytes then.
+    pub fn records(&self, bytes_max: usize) -> Result<Records, BadBatch> {
+        let bytes = self.compression()?.decompress(self.0.slice(HEADER_BYTES..), bytes_max)?;
+        Ok(Records { bytes, base_timestamp_ms: i64::from_be_bytes(get(&self.0, BASE_TIMESTAMP)) })
+    }
+
+    /// Checks all bytes, and shows each record to `visit`. Returns the batch as a log stores it: with 0 as base offset
+    /// and leader epoch, and with the right maximum timestamp, which some clients leave out.
+    ///
+    /// # Errors
+    /// What is wrong with the batch, or the first error of `visit`. `bytes_max` is that of [`Batch::records`].
+    pub fn check<E: From<BadBatch>>(
+        self,
+        bytes_max: usize,
+        mut visit: impl FnMut(&Record<'_>) -> Result<(), E>,
+    ) -> Result<Batch, E> {
+        let (found, computed) = (u32::from_be_bytes(get(&self.0, CRC)), checksum(&self.0));
+        if found != computed {
+            return Err(BadBatch::Checksum { found, computed }.into());
+        }
+        let (mut count, mut newest) = (0, None);
+        for record in self.records(bytes_max)?.from(0) {
+            let record = record?;
+            (count, newest) = (count + 1, newest.max(Some(record.timestamp_ms)));
+            visit(&record)?;
+        }
+        expect("record count", self.count().into(), count)?;
+        let newest = newest.ok_or(BadBatch::Count { found: 0 })?.to_be_bytes();
+        let stored = [(0, &[0; 8][..]), (LEADER_EPOCH, &[0; 4]), (MAX_TIMESTAMP, &newest)];
+        if stored.iter().all(|(at, field)| self.0[*at..].starts_with(field)) {
+            return Ok(self);
+        }
+        let mut bytes = Vec::from(self.0);
+        stored.iter().for_each(|(at, field)| set(&mut bytes, *at, field));
+        Ok(Batch(sealed(bytes)))
+    }
+}
+
+fn expect(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
+    if found == expected { Ok(()) } else { Err(BadBatch::Field { field, found, expected }) }
+}
+
+fn get<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
+    *batch[at..].first_chunk().expect("the header is complete")
+}
+
+pub(crate) fn set(batch: &mut [u8], at: usize, field: &[u8]) {
+    batch[at..at + field.len()].copy_from_slice(field);
+}
+
+fn checksum(batch: &[u8]) -> u32 {
+    crc_fast::crc32_iscsi(&batch[ATTRIBUTES..])
+}
+
+/// Fills in the length and the checksum.
+pub(crate) fn sealed(mut batch: Vec<u8>) -> Bytes {
+    let (length, crc) = ((batch.len() - LEADER_EPOCH) as u32, checksum(&batch));
+    set(&mut batch, LENGTH, &length.to_be_bytes());
+    set(&mut batch, CRC, &crc.to_be_bytes());
+    batch.into()
+}

@@ -1,0 +1,80 @@
+//! Encodes records as a batch.
+
+use crate::batch::{self, HEADER_BYTES, sealed, set};
+use crate::varint::{bytes_len, len, put, put_bytes};
+use crate::{Batch, Compression, Header};
+
+/// Builds a batch without a producer id. The batch must stay below 2 GiB.
+#[derive(Debug)]
+pub struct Builder {
+    bytes: Vec<u8>,
+    count: i32,
+    /// The first and the largest timestamp.
+    timestamps: Option<(i64, i64)>,
+}
+
+impl Builder {
+    /// `bytes` is the expected length of the records.
+    pub fn with_capacity(bytes: usize) -> Builder {
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + bytes);
+        bytes.resize(HEADER_BYTES, 0);
+        Builder { bytes, count: 0, timestamps: None }
+    }
+
+    /// Adds a record. The fields are those of [`Record`](crate::Record).
+    pub fn push<'a>(
+        &mut self,
+        timestamp_ms: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: impl Iterator<Item = Header<'a>> + Clone,
+    ) {
+        let (first, largest) = self.timestamps.get_or_insert((timestamp_ms, timestamp_ms));
+        *largest = timestamp_ms.max(*largest);
+        let (delta, index, count) =
+            (timestamp_ms.wrapping_sub(*first), self.count.into(), headers.clone().count() as i64);
+        let of_headers: usize =
+            headers.clone().map(|(name, value)| bytes_len(Some(name.as_bytes())) + bytes_len(value)).sum();
+        let out = &mut self.bytes;
+        put(out, (1 + len(delta) + len(index) + bytes_len(key) + bytes_len(value) + len(count) + of_headers) as i64);
+        out.push(0);
+        put(out, delta);
+        put(out, index);
+        put_bytes(out, key);
+        put_bytes(out, value);
+        put(out, count);
+        for (name, value) in headers {
+            put_bytes(out, Some(name.as_bytes()));
+            put_bytes(out, value);
+        }
+        self.count += 1;
+    }
+
+    /// Uses the codec only if the batch gets smaller by it.
+    pub fn finish(self, codec: Compression) -> Batch {
+        let Builder { mut bytes, count, timestamps } = self;
+        if let Some(smaller) = codec.compress(&bytes[HEADER_BYTES..]).filter(|it| HEADER_BYTES + it.len() < bytes.len())
+        {
+            bytes = [&bytes[..HEADER_BYTES], &smaller].concat();
+            set(&mut bytes, batch::ATTRIBUTES, &(codec as u16).to_be_bytes());
+        }
+        let (first, largest) = timestamps.unwrap_or((-1, -1));
+        bytes[batch::MAGIC] = 2;
+        set(&mut bytes, batch::LAST_OFFSET_DELTA, &(count - 1).to_be_bytes());
+        set(&mut bytes, batch::BASE_TIMESTAMP, &first.to_be_bytes());
+        set(&mut bytes, batch::MAX_TIMESTAMP, &largest.to_be_bytes());
+        // Producer id, epoch and sequence are -1.
+        bytes[batch::PRODUCER_ID..batch::COUNT].fill(0xff);
+        set(&mut bytes, batch::COUNT, &count.to_be_bytes());
+        Batch(sealed(bytes))
+    }
+}
+
+/// Records with these values, no keys and the timestamp 0.
+impl<V: AsRef<[u8]>> FromIterator<V> for Batch {
+    fn from_iter<I: IntoIterator<Item = V>>(values: I) -> Batch {
+        let mut builder = Builder::with_capacity(0);
+        values.into_iter().for_each(|value| builder.push(0, None, Some(value.as_ref()), std::iter::empty()));
+        builder.finish(Compression::None)
+    }
+}

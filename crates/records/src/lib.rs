@@ -1,0 +1,23 @@
+//! The one format of records: Kafka's record batch, version 2. What a client sends is what disks hold and readers get.
+//!
+//! A [`Builder`] encodes a [`Batch`]. [`Batch::parse`] reads only the header, [`Batch::check`] reads everything, and
+//! [`Batch::records`] gives the records. This crate has no I/O and no clock.
+//!
+//! Source: the documentation of Apache Kafka, section "Message Format".
+
+mod batch;
+mod builder;
+mod compression;
+mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
+mod record;
+#[cfg(test)]
+mod tests;
+mod varint;
+
+pub use batch::{Batch, HEADER_BYTES};
+pub use builder::Builder;
+pub use compression::Compression;
+pub use error::BadBatch;
+pub use record::{Header, Headers, Record, Records};

@@ -1,0 +1,104 @@
+use crate::batch::{self, sealed, set};
+use crate::fuzzing::{self, recode};
+use crate::{Batch, Builder, Compression};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use proptest::prelude::*;
+
+/// What two of Kafka's clients sent, each with all codecs in their order. `samples/make.py` has recorded it.
+fn samples() -> Vec<Vec<u8>> {
+    let lines = include_str!("../samples/batches.txt").lines();
+    lines.map(|line| BASE64_STANDARD.decode(line.rsplit(' ').next().unwrap()).unwrap()).collect()
+}
+
+/// The records of each sample.
+fn ours(codec: Compression) -> Batch {
+    const TIME: i64 = 1_700_000_000_000;
+    let mut builder = Builder::with_capacity(0);
+    let headers = [("a", Some(&b"1"[..])), ("a", Some(b"")), ("é", None)];
+    builder.push(TIME, Some(b"key"), Some(&b"value ".repeat(50)), headers.into_iter());
+    builder.push(TIME + 900, None, Some(b""), [].into_iter());
+    builder.push(TIME - 5, Some(b""), None, [].into_iter());
+    builder.finish(codec)
+}
+
+#[test]
+fn the_samples_hold_the_same_records_and_without_a_codec_the_same_bytes_as_ours() {
+    assert_eq!(samples().len(), 10);
+    for (sample, codec) in samples().into_iter().zip(Compression::ALL.repeat(2)) {
+        // ci/fuzz starts from these lines.
+        println!("sample records {}", BASE64_STANDARD.encode(&sample));
+        let (stored, plain) = recode(Batch::parse(sample.into()).unwrap(), Compression::None).unwrap();
+        assert_eq!((stored.compression(), &plain), (Ok(codec), &ours(Compression::None)));
+        assert!(codec != Compression::None || stored == plain);
+    }
+}
+
+#[test]
+fn the_kept_inputs_still_pass() {
+    let corpus = include_str!("../../fuzz/corpus/records.base64");
+    corpus.lines().for_each(|line| fuzzing::records(&BASE64_STANDARD.decode(line).unwrap()));
+}
+
+/// Our batch with other bytes at these positions, and the right checksum.
+fn changed(edits: &[(usize, u8)]) -> Vec<u8> {
+    let mut bytes = ours(Compression::None).bytes().to_vec();
+    edits.iter().for_each(|(at, byte)| set(&mut bytes, *at, &[*byte]));
+    sealed(bytes).to_vec()
+}
+
+#[test]
+fn each_error_names_the_value_and_what_was_expected() {
+    let count = |count: u8| changed(&[(batch::COUNT + 3, count), (batch::LAST_OFFSET_DELTA + 3, count - 1)]);
+    let mut flipped = changed(&[]);
+    flipped[100] ^= 1;
+    let mut cases = vec![
+        (vec![0; 60], "60 bytes, and its header alone needs 61"),
+        (flipped, "the checksum of the batch is 0x"),
+        (changed(&[]).repeat(2), "the length of the batch is"),
+        (changed(&[(batch::MAGIC, 1)]), "magic byte of the batch is 1, expected 2"),
+        (count(2), "record count of the batch is 2, expected 3"),
+        (count(4), "record count of the batch is 4, expected 3"),
+        (Batch::from_iter([""; 0]).bytes().to_vec(), "is 0, expected at least 1"),
+        (changed(&[(batch::ATTRIBUTES + 1, 0x10)]), "0x0010"),
+        (changed(&[(batch::ATTRIBUTES + 1, 0x20)]), "0x0020"),
+        (changed(&[(batch::ATTRIBUTES + 1, 5)]), "0x0005"),
+        (changed(&[(65, 2)]), "record 0 of the batch has an invalid offset delta"),
+    ];
+    for codec in &Compression::ALL[1..] {
+        let bomb = recode(Batch::from_iter([vec![0; 1 << 20]]), *codec).unwrap().1;
+        cases.push((bomb.bytes().to_vec(), "decompress to more than the limit of 1048576 bytes"));
+        cases.push((sealed([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "do not decompress"));
+    }
+    for (bytes, said) in cases {
+        let error = Batch::parse(bytes.into()).and_then(|batch| recode(batch, Compression::None)).unwrap_err();
+        assert!(error.to_string().contains(said), "{error}, not: {said}");
+    }
+}
+
+#[test]
+fn the_check_corrects_base_offset_leader_epoch_and_maximum_timestamp() {
+    for at in [0, batch::LEADER_EPOCH, batch::MAX_TIMESTAMP] {
+        let sent = Batch::parse(changed(&[(at, 0xff)]).into()).unwrap();
+        assert_eq!(recode(sent, Compression::None).unwrap().0, ours(Compression::None));
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_sample_with_mistakes_is_refused_or_survives_each_codec(
+        mut bytes in prop::sample::select(samples()),
+        edits in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..4),
+    ) {
+        edits.into_iter().for_each(|(at, byte)| *at.get_mut(&mut bytes) = byte);
+        fuzzing::records(&bytes);
+    }
+
+    #[test]
+    fn any_timestamps_come_back_from_any_position(times in prop::collection::vec(any::<i64>(), 3..9), first in 0..3_usize) {
+        let mut builder = Builder::with_capacity(0);
+        times.iter().for_each(|time| builder.push(*time, None, None, [].into_iter()));
+        let records = builder.finish(Compression::None).records(0).unwrap();
+        let read: Vec<i64> = records.from(first as u32).map(|record| record.unwrap().timestamp_ms).collect();
+        prop_assert_eq!(read, &times[first..]);
+    }
+}

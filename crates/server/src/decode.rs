@@ -1,0 +1,75 @@
+//! Decodes batches for the clients that read single records.
+
+use crate::limits::READ_RECORDS_MAX;
+use bytes::Bytes;
+use seedlog_api::DECOMPRESSED_BYTES_MAX;
+use seedlog_api::v1::{Record, StoredBatch};
+use seedlog_records::{BadBatch, Batch, Compression, Records};
+use seedlog_runtime::memory::Budget;
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+/// A decoded record refers to the bytes of its batch, unless it would keep far more memory than this for itself.
+const SHARED_BYTES_MAX: usize = 64 << 10;
+/// Keeps the search in the cache short.
+const CACHED_MAX: usize = 256;
+
+/// Keeps the last decompressed batches, so that a client that reads record by record does not decompress each time.
+#[derive(Default)]
+pub(crate) struct Decoder {
+    /// By first offset, the newest first. A committed batch never changes.
+    cache: Mutex<VecDeque<(u64, Records)>>,
+}
+
+impl Decoder {
+    /// Returns at least one record, at most `records_max`, and about `bytes_max` bytes at most; and these bytes.
+    pub fn records(
+        &self,
+        batches: &[StoredBatch],
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<(Vec<Record>, usize), BadBatch> {
+        let (mut out, mut bytes, mut elements) = (Vec::new(), 0, 0);
+        for stored in batches {
+            let records = self.decompressed(stored)?;
+            let all = records.bytes();
+            let shares = |part: &[u8]| all.len() <= SHARED_BYTES_MAX.max(2 * bytes_max.max(part.len()));
+            for record in records.from(stored.skip) {
+                let record = record?;
+                if !out.is_empty() && bytes + record.bytes > bytes_max {
+                    return Ok((out, bytes));
+                }
+                bytes += record.bytes;
+                let record = stored.record(record, |part| {
+                    if shares(part) { all.slice_ref(part) } else { Bytes::copy_from_slice(part) }
+                });
+                elements += 1 + record.headers.len() + record.origins.len();
+                out.push(record);
+                if out.len() >= records_max || elements >= READ_RECORDS_MAX {
+                    return Ok((out, bytes));
+                }
+            }
+        }
+        Ok((out, bytes))
+    }
+
+    fn decompressed(&self, stored: &StoredBatch) -> Result<Records, BadBatch> {
+        let batch = Batch::parse(stored.batch.clone())?;
+        if batch.compression()? == Compression::None {
+            return batch.records(DECOMPRESSED_BYTES_MAX);
+        }
+        let cache = || self.cache.lock().expect("no holder panics");
+        if let Some((_, records)) = cache().iter().find(|(first_offset, _)| *first_offset == stored.first_offset) {
+            return Ok(records.clone());
+        }
+        let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
+        let (mut cache, mut bytes) = (cache(), 0);
+        cache.push_front((stored.first_offset, records.clone()));
+        cache.truncate(CACHED_MAX);
+        cache.retain(|(_, records)| {
+            bytes += records.bytes().len();
+            bytes <= Budget::current().recent_bytes()
+        });
+        Ok(records)
+    }
+}
