@@ -19,7 +19,7 @@ use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
-use seedlog_log::{Append, CheckedBytes, Command, Outcome};
+use seedlog_log::{Append, CheckedBytes, Command, Conditions, Outcome};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Call;
 use std::sync::Arc;
@@ -112,7 +112,18 @@ impl Partition {
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
-        Ok(batch.encode().into())
+        // The fold still gives the answer, because this node's state may be old. But it does not need the records.
+        let Append { conditions, batch } = batch;
+        let batch = if self.can_never_hold(&conditions) { std::iter::empty::<&[u8]>().collect() } else { batch };
+        Ok(Append { conditions, batch }.encode().into())
+    }
+
+    /// The next offset and the fencing token only grow. The batch of a producer may be a repeat, which is no refusal.
+    fn can_never_hold(&self, conditions: &Conditions) -> bool {
+        let applied = || self.node.progress().now();
+        let is_past = conditions.expected_offset.is_some_and(|expected| expected < applied().next_offset);
+        let is_fenced = conditions.fencing_token.is_some_and(|token| token < applied().fence.token);
+        conditions.producer.is_none() && (is_past || is_fenced)
     }
 }
 

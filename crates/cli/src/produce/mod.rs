@@ -294,11 +294,8 @@ async fn pump(
                     failed = settling => failed.map(Why::Answer),
                     () = signals.next() => Some(Why::Interrupted),
                 };
-                // The error of the refused line says more than the later error that the producer accepts no more lines.
-                match broken {
-                    None | Some(Why::Answer(_)) => failed.or(broken),
-                    broken => broken,
-                }
+                // A line that was sent comes before the line at which the input ended. The user must go on from there.
+                failed.or(broken)
             }
         }
     };

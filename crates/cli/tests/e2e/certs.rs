@@ -90,7 +90,7 @@ fn openssl_accepts_the_certificates_for_their_purpose_and_their_names_only() {
     must_certs(dir.path(), &["issue", "certs", "web", "--spiffe-id", "spiffe://example.org/web"]);
     let verify = |purpose: &str, name: [&str; 2], file: &str| {
         let mut openssl = Command::new("openssl");
-        openssl.args(["node", "verify", "-x509_strict", "-CAfile", "certs/ca.pem", "-purpose", purpose]);
+        openssl.args(["verify", "-x509_strict", "-CAfile", "certs/ca.pem", "-purpose", purpose]);
         openssl.args(name.iter().filter(|part| !part.is_empty())).arg(format!("certs/{file}"));
         openssl.current_dir(dir.path()).output().unwrap().status.success()
     };

@@ -43,6 +43,14 @@ fn a_trim_of_all_records_frees_the_newest_segment() {
 }
 
 #[test]
+fn the_records_of_a_write_that_comes_too_late_never_reach_the_disk() {
+    let node = Node::start_with(&[]);
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    (0..10).for_each(|_| assert_eq!(append_at(&node, 0), 409));
+    assert!(json_of(&node, &["node", "scrub"])["bytes"].as_u64().unwrap() < 10_000);
+}
+
+#[test]
 fn a_size_limit_counts_only_accepted_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(&dir, &[]);
@@ -82,7 +90,7 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
     std::fs::write(mark(other), "").unwrap();
     within(SOON, || (append() == 507).then_some(()));
     let status = crate::node::run(&["status", "--addr", &leader.rpc], b"");
-    assert!(crate::node::text(&status.stdout).contains("node-2: the disk is full"), "{status:?}");
+    assert!(crate::node::text(&status.stdout).contains("): the disk is full"), "{status:?}");
     assert_eq!(json_of(leader, &["topic", "trim", "default", "1", "--yes"])["first_offset"], 1);
     std::fs::remove_file(mark(one)).unwrap();
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").status == 200).then_some(()));

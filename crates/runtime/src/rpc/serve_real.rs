@@ -141,7 +141,7 @@ impl Service<Request<Body>> for Current {
         let account = caller.account.clone();
         let call = account.charge(call_bytes(&request));
         if account.is_closed() {
-            return ready(Ok(Status::unavailable("the node closes this connection").into_http())).boxed();
+            return ready(Ok(closing())).boxed();
         }
         let is_grpc = |content_type: &[u8]| content_type.starts_with(b"application/grpc");
         let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|given| is_grpc(given.as_bytes()));
@@ -170,6 +170,9 @@ impl Service<Request<Body>> for Current {
             }
         };
         async move {
+            if account.is_closed() {
+                return Ok(closing());
+            }
             let answer = answered.await?;
             drop(reservation);
             transport.answered();
@@ -177,6 +180,10 @@ impl Service<Request<Body>> for Current {
         }
         .boxed()
     }
+}
+
+fn closing() -> Response<Body> {
+    Status::unavailable("the node closes this connection").into_http()
 }
 
 /// Where connections come from.

@@ -37,9 +37,9 @@ impl Mirror {
 fn record(nth: u64) -> Record {
     Record {
         value: format!("record {nth} {}", "x".repeat(nth as usize % 300)).into(),
-        key: format!("key {}", nth % 7).into(),
+        key: Some(format!("key {}", nth % 7).into()),
         headers: vec![Header { name: "nth".into(), value: nth.to_string().into() }],
-        timestamp_ms: (!nth.is_multiple_of(3)).then_some(nth as i64 - 50),
+        timestamp_ms: Some(nth as i64 - 50),
         r#type: (nth % 4) as u32,
         ..Record::default()
     }

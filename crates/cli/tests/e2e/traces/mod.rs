@@ -44,7 +44,10 @@ async fn one_trace_spans_the_client_the_follower_the_leader_and_its_peers() {
     let call = tracer.begin(None, clock::now()).unwrap();
     let context: TraceContext = call.context.clone();
     let client = Client::connect(cluster.text(follower, "rpc_addr")).unwrap().within(Some(context.clone()));
-    client.produce(vec![Record { value: "secret".into(), key: "hidden".into(), ..Record::default() }]).await.unwrap();
+    client
+        .produce(vec![Record { value: "secret".into(), key: Some("hidden".into()), ..Record::default() }])
+        .await
+        .unwrap();
     tracer.export(vec![tracer.end(&call, clock::now()).unwrap().span("order", Kind::Client, vec![], None)]);
     exporter.finish().await;
 
