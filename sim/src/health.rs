@@ -16,6 +16,8 @@ pub struct Health {
     /// By node: whether all clients reach it, in both directions.
     reach: BTreeMap<u32, Since>,
     network: Since,
+    /// Whether a process is paused.
+    pub has_pause: bool,
     /// By node: since when its disk finishes no write.
     stalled_disks: BTreeMap<u32, u64>,
 }
@@ -28,6 +30,7 @@ impl Default for Health {
             cut: BTreeSet::new(),
             reach: BTreeMap::new(),
             network: Some(0),
+            has_pause: false,
             stalled_disks: BTreeMap::new(),
         }
     }

@@ -101,7 +101,8 @@ impl Reader {
                 let Ok(Append { batch, .. }) = Append::decode(&payload) else { return false };
                 let FrameHeader { first_offset, id, time_ms, count, .. } = header;
                 out.push(StoredBatch { first_offset, term: id.term, append_time_ms: time_ms, batch });
-                bytes < bytes_max && first_offset + u64::from(count) < end_offset
+                // The next batch is probably as large as this one, and would be read for nothing.
+                bytes + payload.len() <= bytes_max && first_offset + u64::from(count) < end_offset
             })?;
             if !misplaced || corrected {
                 break;
@@ -306,6 +307,11 @@ impl Chunk {
         let last_position = segment.index.get(last_row).position;
         let ahead = (last_position.saturating_sub(position) as usize).saturating_add(Self::BYTES_MIN);
         let mut wanted = ahead.min(hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
+        // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
+        if row < last_row {
+            wanted = wanted
+                .max(segment.index.get(row + 1).position.saturating_sub(position).min(Self::BYTES_MAX as u64) as usize);
+        }
         loop {
             let held = position.checked_sub(self.position).filter(|at| *at < self.bytes.len() as u64);
             let decoded = match held {

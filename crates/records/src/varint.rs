@@ -1,13 +1,16 @@
 //! Signed numbers of variable length, as the type `sint64` of Protocol Buffers, and bytes with such a length.
 
+#[inline]
 fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
 }
 
+#[inline]
 pub fn len(number: i64) -> usize {
     (zigzag(number) | 1).ilog2() as usize / 7 + 1
 }
 
+#[inline]
 pub fn put(out: &mut Vec<u8>, number: i64) {
     let mut rest = zigzag(number);
     while rest >= 0x80 {
@@ -18,6 +21,7 @@ pub fn put(out: &mut Vec<u8>, number: i64) {
 }
 
 /// Takes a number of at most `BITS` bits. Kafka's clients fail at a longer form.
+#[inline]
 pub fn take<const BITS: u32>(bytes: &mut &[u8]) -> Option<i64> {
     let (mut number, mut shift) = (0, 0);
     loop {
@@ -33,17 +37,20 @@ pub fn take<const BITS: u32>(bytes: &mut &[u8]) -> Option<i64> {
     }
 }
 
+#[inline]
 pub fn bytes_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| len(bytes.len() as i64) + bytes.len())
 }
 
 /// Null has the length -1.
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     put(out, bytes.map_or(-1, |bytes| bytes.len() as i64));
     out.extend_from_slice(bytes.unwrap_or_default());
 }
 
 /// `Some(None)` is null.
+#[inline]
 pub fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take::<32>(bytes)? {
         -1 => Some(None),

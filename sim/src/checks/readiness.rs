@@ -44,6 +44,10 @@ impl Readiness {
             reached.len()
         };
         let mut before = std::mem::take(&mut self.cut_off);
+        // A paused node reads the answers from before the cut only when it continues (seed 3250124).
+        if health.has_pause {
+            before.clear();
+        }
         for number in up {
             let count = reached(*number);
             if count * 2 <= size {

@@ -676,6 +676,7 @@ impl Supervisor {
                 world.health.cut(node.machine.number, other.number, is_cut);
             }
         }
+        world.health.has_pause = self.nodes.iter().any(|node| node.paused);
         let calm = self.storms == 0 && Arc::strong_count(&self.transfers) == 1;
         world.health.network(calm, now_ns);
     }
