@@ -19,13 +19,14 @@ To try it, start a node in one terminal and use it from another:
 
 To run it as a service:
   seedlog agent --data-dir /var/lib/seedlog --bootstrap
-  seedlog node verify /var/lib/seedlog                checks the data of a stopped node
+  seedlog node verify /var/lib/seedlog           checks the data of a stopped node
 
 Results go to stdout, everything else to stderr.
 
 Exit codes:
   0  success (also if the reader of stdout closed the pipe)
-  1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings; `status`: a problem
+  1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings;
+     `status`: a problem
   2  wrong usage; `node verify`: the directory was not checked
   3  `produce`: some records were sent but not answered, so they may or may not be in the log
   130  Ctrl-C ended the command; `dev`, `agent` and `mirror` stop in good order and end with 0";

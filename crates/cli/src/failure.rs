@@ -5,7 +5,8 @@ use std::fmt::{self, Display};
 use tonic::Code;
 
 pub const FAILED: u8 = 1;
-/// `verify` and `scrub` found damage. The code is that of a failure, so that a script can ask "is the log sound?".
+/// `node verify` and `node scrub` found damage. The code is that of a failure, so that a script can ask
+/// "is the log sound?".
 pub const DAMAGED: u8 = 1;
 /// `doctor` found something.
 pub const FINDINGS: u8 = 1;

@@ -26,14 +26,15 @@ code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether on
 reaches only the server at --addr, as through a forwarded port, the command cannot tell whether the other
 members are ready; the exit code is then 0 if gossip hears them.
 
-ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member: a node that the
-           cluster knows by gossip only, for example because the node was removed
+ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
+           a node that the cluster knows by gossip only, for example because the node was removed
 OFFSETS    the records that the node has: first offset..next offset
 LAG        entries of the leader's log that the node does not have yet, as far as the leader knows
-LEVEL      the cluster's feature level, and the newest one that the node supports: see `seedlog cluster raise-level`
+LEVEL      the cluster's feature level, and the newest one that the node supports: see
+           `seedlog cluster raise-level`
 FREE       free space on the node's disk
-STATE      whether the node has answered this command and is ready; for a node with a problem also what gossip
-           reports
+STATE      whether the node has answered this command and is ready; for a node with a problem
+           also what gossip reports
 
 `seedlog cluster nodes` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
 list `members`, which has more values; null stands for an unknown value.

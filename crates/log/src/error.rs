@@ -43,7 +43,8 @@ pub enum OpenError {
     Io { what: &'static str, path: PathBuf, error: io::Error },
     /// Nothing on the disk was changed.
     #[error(
-        "damaged log: {0}; nothing was changed; restore the file from a copy (`seedlog node verify DIR` lists all damage)"
+        "damaged log: {0}; nothing was changed; restore the file from a copy (`seedlog node verify DIR` lists all \
+         damage)"
     )]
     Damaged(Damage),
     #[error(

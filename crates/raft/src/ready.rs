@@ -54,8 +54,8 @@ impl fmt::Display for Unready {
             Unready::Removed { node_id } => write!(
                 f,
                 "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-                 start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, where OLD is \
-                 the voter that leaves"
+                 start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, \
+                 where OLD is the voter that leaves"
             ),
             Unready::NoMajority { voters, missing } => {
                 let are = if missing.len() == 1 { "is" } else { "are" };

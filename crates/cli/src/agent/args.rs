@@ -19,10 +19,12 @@ unit, such as 64MiB:
 
 Examples:
   seedlog agent --data-dir /var/lib/seedlog --bootstrap     a new cluster, on loopback
+  # joins an existing cluster
   seedlog agent --data-dir /var/lib/seedlog --bind-addr 10.0.0.2:8401 --insecure \\
-      --start-join-addrs 10.0.0.1:8401                      joins an existing cluster
+      --start-join-addrs 10.0.0.1:8401
   seedlog agent --config-file /etc/seedlog/agent.yaml       all settings from a file
-  SEEDLOG_RPC_PORT=9000 seedlog agent --print-config        prints the settings and exits
+  # prints the settings and exits
+  SEEDLOG_RPC_PORT=9000 seedlog agent --print-config
 
 SIGINT and SIGTERM stop the node after the requests in progress (exit code 0). Exit code 2 means that a
 setting is wrong. With --output json the command prints one line on stdout when it is ready: an object with
@@ -224,7 +226,8 @@ pub struct Flags {
           help_heading = "Traces")]
     pub trace_slow_ms: String,
 
-    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the traces
+    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the
+    /// traces
     #[arg(long, env = "SEEDLOG_DEBUG_DIR", value_name = "DIR", value_hint = ValueHint::DirPath,
           help_heading = "Traces")]
     pub debug_dir: Option<String>,

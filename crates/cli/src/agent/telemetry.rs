@@ -21,7 +21,8 @@ pub struct Flags {
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<Endpoint>,
 
-    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the traces
+    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the
+    /// traces
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     debug_dir: Option<PathBuf>,
 }

@@ -28,9 +28,9 @@ use std::time::Duration;
 Without --follow the command ends at the offset that was the log's end when the command started. If a server
 stops, the command continues with another server at the next record.
 
-With --json each line is an object with offset, value_text, term and append_time_ms, and with key_text, headers,
-timestamp_ms, type and origins if the record has them. Bytes that are not text are in base64, in the fields value
-and key instead. `seedlog produce --json` reads these lines.
+With --json each line is an object with offset, value_text, term, append_time_ms and timestamp_ms, and with key_text,
+headers, type and origins if the record has them. Bytes that are not text are in base64, in the fields value and key
+instead. A tombstone has null in the field value. `seedlog produce --json` reads these lines.
 
 --format has kcat's letters: %o offset, %T time in milliseconds, %k key, %s value, %K and %S their sizes, %h
 headers, %% a percent sign, \\n a newline, \\t a tab.

@@ -1,4 +1,4 @@
-//! The commands `describe`, `trim`, `retention`, `fence` and `scrub`.
+//! The commands `topic describe`, `topic trim`, `topic set`, `topic fence` and `node scrub`.
 
 use crate::node::{Node, must, run, text};
 use serde_json::{Value, json};
