@@ -77,6 +77,7 @@ impl StoredBatch {
             {
                 out.r#type = kind;
             } else if name == ORIGIN
+                && !value.is_empty()
                 && let Ok(origin) = Origin::decode(value)
             {
                 out.origins.push(origin);

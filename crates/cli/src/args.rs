@@ -6,7 +6,8 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The first help fits one screen. The help of each command lists the global options.
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
-const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.";
+const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.\n\
+Exit codes: 0 success, 1 failure, 2 wrong usage; `seedlog man` has all.";
 
 /// The end of the man page.
 pub const MANUAL: &str = "\

@@ -9,6 +9,8 @@ use std::str::FromStr;
 /// Kafka's Java client writes snappy in the blocks of the library snappy-java:
 /// `| this magic | version u32 | oldest version u32 | for each block: length u32, bytes |`, big endian.
 const SNAPPY_BLOCKS: &[u8] = b"\x82SNAPPY\0";
+/// The decoder also knows an older format of frames, which Kafka's clients do not read.
+const LZ4_FRAME: &[u8] = &[0x04, 0x22, 0x4d, 0x18];
 
 /// A codec, with its number in the attributes of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -49,7 +51,8 @@ impl Compression {
             Compression::None => return Ok(bytes),
             Compression::Gzip => read(flate2::bufread::GzDecoder::new(&mut rest), max),
             Compression::Snappy => snappy(std::mem::take(&mut rest), max),
-            Compression::Lz4 => read(lz4_flex::frame::FrameDecoder::new(&mut rest), max),
+            Compression::Lz4 if !rest.starts_with(LZ4_FRAME) => Err(io::Error::other("they are no LZ4 frame")),
+            Compression::Lz4 => read(lz4_flex::frame::FrameDecoder::new((&mut rest).chain(NoEndMark)), max),
             // A frame may ask for a large window, but the decoder touches only as much of it as it decodes.
             Compression::Zstd => zstd::Decoder::with_buffer(&mut rest).and_then(|decoder| read(decoder, max)),
         };
@@ -60,6 +63,15 @@ impl Compression {
             Some(_) if !rest.is_empty() => Err(invalid(format!("{} bytes follow the end", rest.len()))),
             Some(records) => Ok(records.into_boxed_slice().into()),
         }
+    }
+}
+
+/// The decoder of LZ4 takes the end of its input for the end of a frame. Kafka's clients do not.
+struct NoEndMark;
+
+impl Read for NoEndMark {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::other("the frame has no end mark"))
     }
 }
 

@@ -23,4 +23,6 @@ pub enum BadBatch {
     TooLarge { codec: Compression, bytes: usize, max: usize },
     #[error("record {index} of the batch has an invalid {field}")]
     Record { index: u32, field: &'static str },
+    #[error("record {index} has {count} headers, and no batch may have more than {max} in a record")]
+    Headers { index: u32, count: i64, max: i64 },
 }

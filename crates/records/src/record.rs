@@ -9,6 +9,9 @@ use crate::BadBatch;
 use crate::varint::{take, take_bytes};
 use bytes::Bytes;
 
+/// A few compressed bytes can hold millions of headers. A node has a lower limit.
+const HEADERS_MAX: i64 = 4096;
+
 /// The decompressed records of a batch. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Records {
@@ -60,29 +63,32 @@ impl Records {
                 let record = match take_bytes(&mut rest).flatten() {
                     Some(_) if this < first => continue,
                     Some(fields) => self.decode(this, before - rest.len(), fields),
-                    None => Err("length"),
+                    None => Err(BadBatch::Record { index: this, field: "length" }),
                 };
-                return Some(
-                    record.inspect_err(|_| rest = &[]).map_err(|field| BadBatch::Record { index: this, field }),
-                );
+                return Some(record.inspect_err(|_| rest = &[]));
             }
             None
         })
     }
 
-    /// The error names the invalid field.
-    fn decode<'a>(&self, index: u32, bytes: usize, mut fields: &'a [u8]) -> Result<Record<'a>, &'static str> {
-        fields.split_off_first().ok_or("length")?;
-        let timestamp_ms = self.base_timestamp_ms.wrapping_add(take::<64>(&mut fields).ok_or("timestamp")?);
-        take::<32>(&mut fields).filter(|delta| *delta == i64::from(index)).ok_or("offset delta")?;
-        let (key, value) = (take_bytes(&mut fields).ok_or("key")?, take_bytes(&mut fields).ok_or("value")?);
-        let count = take::<32>(&mut fields).filter(|count| *count >= 0).ok_or("header count")?;
+    fn decode<'a>(&self, index: u32, bytes: usize, mut fields: &'a [u8]) -> Result<Record<'a>, BadBatch> {
+        let bad = |field| BadBatch::Record { index, field };
+        fields.split_off_first().filter(|attributes| **attributes == 0).ok_or_else(|| bad("attribute byte"))?;
+        let timestamp_ms =
+            self.base_timestamp_ms.wrapping_add(take::<64>(&mut fields).ok_or_else(|| bad("timestamp"))?);
+        take::<32>(&mut fields).filter(|delta| *delta == i64::from(index)).ok_or_else(|| bad("offset delta"))?;
+        let (key, value) =
+            (take_bytes(&mut fields).ok_or_else(|| bad("key"))?, take_bytes(&mut fields).ok_or_else(|| bad("value"))?);
+        let count = take::<32>(&mut fields).filter(|count| *count >= 0).ok_or_else(|| bad("header count"))?;
+        if count > HEADERS_MAX {
+            return Err(BadBatch::Headers { index, count, max: HEADERS_MAX });
+        }
         let mut rest = Headers(fields);
         for _ in 0..count {
-            rest.next().ok_or("header, or a header name that is not UTF-8")?;
+            rest.next().ok_or_else(|| bad("header, or a header name that is not UTF-8"))?;
         }
         if !rest.0.is_empty() {
-            return Err("length");
+            return Err(bad("length"));
         }
         Ok(Record { index, bytes, timestamp_ms, key, value, headers: Headers(fields) })
     }

@@ -49,6 +49,8 @@ fn changed(edits: &[(usize, u8)]) -> Vec<u8> {
 #[test]
 fn each_error_names_the_value_and_what_was_expected() {
     let count = |count: u8| changed(&[(batch::COUNT + 3, count), (batch::LAST_OFFSET_DELTA + 3, count - 1)]);
+    let mut crowded = Builder::with_capacity(0);
+    crowded.push(0, None, None, std::iter::repeat_n(("", None), 5000));
     let mut flipped = changed(&[]);
     flipped[100] ^= 1;
     let mut cases = vec![
@@ -62,9 +64,13 @@ fn each_error_names_the_value_and_what_was_expected() {
         (changed(&[(batch::ATTRIBUTES + 1, 0x10)]), "0x0010"),
         (changed(&[(batch::ATTRIBUTES + 1, 0x20)]), "0x0020"),
         (changed(&[(batch::ATTRIBUTES + 1, 5)]), "0x0005"),
+        (changed(&[(63, 0x80)]), "invalid attribute byte"),
+        (crowded.finish(Compression::Zstd).bytes().to_vec(), "5000 headers"),
         (changed(&[(65, 2)]), "record 0 of the batch has an invalid offset delta"),
     ];
     for codec in &Compression::ALL[1..] {
+        let whole = ours(*codec).bytes().clone();
+        cases.push((sealed(whole[..whole.len() - 4].to_vec()).to_vec(), "do not decompress"));
         let bomb = recode(Batch::from_iter([vec![0; 1 << 20]]), *codec).unwrap().1;
         cases.push((bomb.bytes().to_vec(), "decompress to more than the limit of 1048576 bytes"));
         cases.push((sealed([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "do not decompress"));

@@ -9,7 +9,7 @@ use seedlog_auth::Action;
 use seedlog_log::{Append, Conditions, PRODUCER_ID_BYTES_MAX, ProducerSequence};
 use seedlog_raft::Produced;
 use seedlog_records::{Batch, Compression, HEADER_BYTES};
-use seedlog_runtime::clock;
+use seedlog_runtime::{blocking, clock};
 
 impl Service {
     /// Appends the record or the batch, all of it or nothing, if the request's conditions hold. Returns when it is
@@ -22,10 +22,21 @@ impl Service {
         if self.stopping().is_set() {
             return Err(ApiError::ShuttingDown);
         }
-        let batch = accept(request, self.limits())?;
+        let batch = self.checked(unchecked(request)?).await?;
         let bytes = self.traffic().requested(&batch);
         let produced = partition.produce_for(self.trace(), batch).await;
         produced.map(|produced| self.appended(produced, bytes)).map_err(|error| self.produce_error(error))
+    }
+
+    /// Checks the records. A small compressed batch can take milliseconds, so it does not use the threads of Raft.
+    pub(crate) async fn checked(&self, Append { conditions, batch }: Append) -> Result<Append, ApiError> {
+        let batch = if batch.compression()? == Compression::None {
+            check(batch, self.limits())
+        } else {
+            let (turn, limits) = (self.decompressions().acquire_owned().await, self.limits().clone());
+            blocking(move || (check(batch, &limits), turn).0).await
+        };
+        Ok(Append { conditions, batch: batch? })
     }
 
     /// Counts the records, and returns the answer to their request. `bytes` is their size.
@@ -39,8 +50,8 @@ impl Service {
     }
 }
 
-/// Checks a request before anything is proposed, and encodes its records if the client has not.
-pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
+/// Reads the fields of a request, and encodes its records if the client has not. [`Service::checked`] must follow.
+pub(crate) fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     default_group(request.group)?;
     let mut conditions =
         Conditions { expected_offset: request.expected_offset, fencing_token: request.fencing_token, producer: None };
@@ -59,7 +70,7 @@ pub(crate) fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append,
         return Err(malformed(format!("sequence {sequence} plus {count} records exceeds {}", u64::MAX)));
     }
     conditions.producer = producer;
-    Ok(Append { conditions, batch: check(batch, limits)? })
+    Ok(Append { conditions, batch })
 }
 
 /// Checks every record, so that each reader can decode what the log stores.
@@ -69,7 +80,7 @@ fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
     if let Some(id) = batch.producer_id() {
         return Err(malformed(format!("the batch has the producer id {id}, expected -1: use the field producer_id")));
     }
-    let (mut all_headers, max) = (0, limits.batch_bytes_max);
+    let (mut all_headers, count, max) = (0, batch.count() as usize, limits.batch_bytes_max);
     let batch = batch.check(max, |record| {
         let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let (index, mut bytes, mut headers, mut fields) =
@@ -85,16 +96,18 @@ fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
         if headers > HEADERS_MAX {
             return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
         }
+        if count.max(index) + all_headers / 4 > ELEMENTS_MAX {
+            let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
+            return Err(malformed(format!(
+                "the batch has {count} records and at least {all_headers} headers; {limit}"
+            )));
+        }
         let max = limits.record_bytes_max;
         if bytes > max { Err(ApiError::RecordTooLarge { index, bytes, max }) } else { Ok(()) }
     })?;
-    let (bytes, count) = (batch.bytes().len() - HEADER_BYTES, batch.count() as usize);
+    let bytes = batch.bytes().len() - HEADER_BYTES;
     if bytes > max {
         return Err(ApiError::BatchTooLarge { bytes, max });
-    }
-    if count + all_headers / 4 > ELEMENTS_MAX {
-        let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
-        return Err(malformed(format!("the batch has {count} records and {all_headers} headers; {limit}")));
     }
     Ok(batch)
 }
@@ -139,6 +152,10 @@ pub(crate) fn default_group(group: u32) -> Result<(), ApiError> {
 mod tests {
     use super::*;
     use seedlog_api::v1::{Header, Record};
+
+    fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
+        unchecked(request).and_then(|append| Ok(Append { batch: check(append.batch, limits)?, ..append }))
+    }
 
     fn record(value_bytes: usize) -> Record {
         Record { value: vec![b'x'; value_bytes].into(), ..Record::default() }

@@ -10,7 +10,7 @@
 //! their outcome.
 
 use crate::call::{Call, Method};
-use crate::produce::accept;
+use crate::produce::unchecked;
 use crate::service::Service;
 use futures_util::{Stream, StreamExt as _};
 use seedlog_api::ApiError;
@@ -102,7 +102,7 @@ where
                     let call = Call::begin(&service, Method::ProduceStream, header);
                     let in_answer = request.errors_in_answers;
                     let opened = call.log_span().in_scope(|| service.open(Action::Produce, &request.log));
-                    match opened.and_then(|partition| Ok((partition, accept(request, service.limits())?))) {
+                    match opened.and_then(|partition| Ok((partition, unchecked(request)?))) {
                         Ok((partition, batch)) => proposing.set(Some(service.propose(partition, batch, in_answer, call))),
                         Err(refused) => {
                             taking = in_answer;
@@ -156,6 +156,10 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
     async fn propose(&self, partition: Partition, batch: Append, in_answer: bool, call: Call) -> (Owed, bool) {
+        let batch = match self.checked(batch).await {
+            Ok(batch) => batch,
+            Err(refused) => return (Owed::Answer(failure(refused, in_answer, call)), !in_answer),
+        };
         let bytes = self.traffic().requested(&batch);
         match partition.propose_for(call.trace(), batch).await {
             Err(refused) => (Owed::Answer(failure(self.produce_error(refused), in_answer, call)), !in_answer),

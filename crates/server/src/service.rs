@@ -12,10 +12,12 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
 use seedlog_raft::{Monitor, Node};
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::Semaphore;
 
 /// What the node knows from gossip. Empty if it does not gossip.
 #[derive(Default)]
@@ -57,6 +59,8 @@ struct Shared {
     calls: Arc<Calls>,
     traffic: Arc<Traffic>,
     decoder: Decoder,
+    /// Has a permit for each compressed batch that may be checked now.
+    decompressions: Arc<Semaphore>,
     #[cfg(feature = "http")]
     activity: crate::activity::Activity,
 }
@@ -87,6 +91,7 @@ impl Service {
             calls,
             traffic: Arc::default(),
             decoder: Decoder::default(),
+            decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -189,6 +194,10 @@ impl Service {
     #[cfg(feature = "http")]
     pub(crate) fn activity(&self) -> &crate::activity::Activity {
         &self.shared.activity
+    }
+
+    pub(crate) fn decompressions(&self) -> Arc<Semaphore> {
+        self.shared.decompressions.clone()
     }
 
     pub(crate) fn decoder(&self) -> &Decoder {

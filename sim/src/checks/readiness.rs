@@ -136,4 +136,15 @@ mod tests {
         // Node 1 reaches node 3 through node 2, which may lead.
         assert_eq!(after(9_000, &[1, 2, 3], &[(1, 3)], true), (Ok(()), 0));
     }
+
+    #[test]
+    fn a_paused_node_may_read_old_answers_when_it_continues() {
+        const LATER: u64 = 60_000_000_000;
+        for has_pause in [false, true] {
+            let (mut readiness, mut health, alone) = (Readiness::default(), Health::default(), BTreeSet::from([1]));
+            health.has_pause = has_pause;
+            [0, LATER].into_iter().for_each(|now_ns| readiness.see(now_ns, &health, &alone, &alone, 3));
+            assert_eq!(readiness.says(LATER, 1, true, 100, true).is_ok(), has_pause);
+        }
+    }
 }

@@ -92,8 +92,12 @@ impl Settings {
     }
 
     /// # Errors
-    /// If the memory is too small for a node.
+    /// If the memory is too small for a node, or more than its container allows.
     pub fn budget(&self) -> Result<Budget, BadSetting> {
+        if let Some(limit) = memory::container_limit().filter(|limit| *limit < self.memory.value.0) {
+            let message = format!("memory is {}, and the container's limit is {}", self.memory.value, Size(limit));
+            return Err(BadSetting::OutOfRange { message, from: self.memory.from.clone() });
+        }
         Budget::new(self.memory.value.0).ok_or_else(|| {
             let (given, least) = (&self.memory.value, Size(Budget::MIN.bytes() as u64));
             let message = format!("memory is {given}, and a node and its container need at least {least}");

@@ -57,9 +57,9 @@ impl Format {
             Part::Offset => write!(out, "{}", record.offset),
             Part::Time => write!(out, "{}", record.timestamp_ms.unwrap_or(record.append_time_ms)),
             Part::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
-            Part::KeyBytes => write!(out, "{}", record.key.as_deref().unwrap_or_default().len()),
+            Part::KeyBytes => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len() as i64)),
             Part::Value => out.write_all(&record.value),
-            Part::ValueBytes => write!(out, "{}", record.value.len()),
+            Part::ValueBytes => write!(out, "{}", if record.tombstone { -1 } else { record.value.len() as i64 }),
             Part::Headers => record.headers.iter().enumerate().try_for_each(|(nth, header)| {
                 write!(out, "{}{}=", if nth > 0 { "," } else { "" }, header.name)?;
                 out.write_all(&header.value)

@@ -78,8 +78,7 @@ impl Budget {
 pub fn available() -> u64 {
     use procfs::Current as _;
     let machine = procfs::Meminfo::current().map_or(4 << 30, |memory| memory.mem_total);
-    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = cgroup_limit("/sys/fs/cgroup".as_ref(), &groups).filter(|limit| *limit < machine);
+    let limit = container_limit().filter(|limit| *limit < machine);
     limit.unwrap_or((machine / 4).max(256 << 20)) >> 20 << 20
 }
 
@@ -89,9 +88,13 @@ pub fn available() -> u64 {
     1 << 30
 }
 
+/// The memory limit of this process's container or service, in bytes.
+pub fn container_limit() -> Option<u64> {
+    cgroup_limit("/sys/fs/cgroup".as_ref(), &std::fs::read_to_string("/proc/self/cgroup").ok()?)
+}
+
 /// The lowest memory limit of the control groups in `groups`, a text as in `/proc/self/cgroup`, and of their parents.
 /// A container sees its own group as `root`. Source: cgroups(7).
-#[cfg(all(target_os = "linux", not(madsim)))]
 fn cgroup_limit(root: &std::path::Path, groups: &str) -> Option<u64> {
     let limit_of = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;

@@ -19,7 +19,7 @@ mod transport;
 pub use account::{Account, Accounts, Charge, Rank, accounts};
 #[cfg(not(madsim))]
 pub use answer::Answer;
-pub use budget::{Budget, available};
+pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub(crate) use request::Request;
 pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};
