@@ -42,7 +42,7 @@ struct Serving {
 }
 
 impl Agent {
-    /// Opens the data directory, starts the node and serves. The node may not know a leader yet: see [`Monitor::ready`].
+    /// Opens the data directory, starts the node and serves. The node may not know a leader yet.
     /// Until the node serves, its ports answer with the reason.
     ///
     /// # Errors

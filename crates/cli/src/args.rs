@@ -34,7 +34,8 @@ Exit codes:
 
 /// A durable, replicated commit log: append records, read them in order by offset
 #[derive(Debug, Parser)]
-#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP, max_term_width = 100, help_template = TEMPLATE)]
+#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP)]
+#[command(max_term_width = 100, help_template = TEMPLATE)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

@@ -124,7 +124,7 @@ impl Partition {
     /// stops.
     pub async fn wait_for_time(&self, offset: u64, time_ms: u64) {
         select! {
-            _ = self.node.progress().wait_for(|applied| applied.next_offset > offset && applied.time_ms >= time_ms) => {}
+            _ = self.node.progress().wait_for(|now| now.next_offset > offset && now.time_ms >= time_ms) => {}
             _ = self.node.stopped() => {}
         }
     }

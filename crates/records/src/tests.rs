@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn any_timestamps_come_back_from_any_position(times in prop::collection::vec(any::<i64>(), 3..9), first in 0..3_usize) {
+    fn any_timestamps_come_back(times in prop::collection::vec(any::<i64>(), 3..9), first in 0..3_usize) {
         let mut builder = Builder::with_capacity(0);
         times.iter().for_each(|time| builder.push(*time, None, None, [].into_iter()));
         let records = builder.finish(Compression::None).records(0).unwrap();

@@ -1,7 +1,7 @@
 //! Accepts TCP connections, and leaves file descriptors for the log. A log that finds none for its next segment stops the
 //! node. The numbers are those of the process, as the limit of the operating system is.
 //!
-//! If too many connections are open, a new one replaces an old one, which [`Accounts`](crate::memory::Accounts) chooses.
+//! If too many connections are open, a new one replaces an old one, which `memory/account.rs` chooses.
 //! So nobody can keep health checks or the other nodes away by holding connections.
 
 use crate::clock::{self, Instant};

@@ -85,8 +85,8 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 }
 
 /// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
-/// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing with
-/// the log cannot make the node read records.
+/// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing
+/// with the log cannot make the node read records.
 pub fn guard(acl: Option<Acl>) -> Guard {
     Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
 }

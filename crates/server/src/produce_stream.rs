@@ -103,7 +103,9 @@ where
                     let in_answer = request.errors_in_answers;
                     let opened = call.log_span().in_scope(|| service.open(Action::Produce, &request.log));
                     match opened.and_then(|partition| Ok((partition, unchecked(request)?))) {
-                        Ok((partition, batch)) => proposing.set(Some(service.propose(partition, batch, in_answer, call))),
+                        Ok((partition, batch)) => {
+                            proposing.set(Some(service.propose(partition, batch, in_answer, call)));
+                        }
                         Err(refused) => {
                             taking = in_answer;
                             behind.push_back(Owed::Answer(failure(refused, in_answer, call)));

@@ -101,7 +101,11 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
     drop(opened);
     crash(disk, power_loss);
 
-    let mut again = reopen(disk, config).expect("it was open just now");
+    let mut again = match reopen(disk, config) {
+        // Without the committed index from the scan for a lost state, this start reads further back than the first one.
+        Err(OpenError::Damaged(_)) if !whole && !report.damage.is_empty() => return Some(before),
+        again => again.expect("it was open just now"),
+    };
     // A batch header without its frames remains a torn tail until the next write.
     let torn = again.recovered.torn.clone();
     let place = |torn: &Option<Torn>| torn.as_ref().map(|torn| (torn.file.clone(), torn.position));

@@ -48,7 +48,8 @@ impl Membership {
                 changed = rare.changed() => if changed.is_err() {
                     return Err(self.node.stopped().await);
                 },
-                _ = self.node.progress().wait_for(|applied| applied.last >= committed), if !self.node.has_applied(committed) => {}
+                _ = self.node.progress().wait_for(|applied| applied.last >= committed),
+                    if !self.node.has_applied(committed) => {}
             }
         }
         Ok(())
