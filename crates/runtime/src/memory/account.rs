@@ -296,13 +296,13 @@ impl Charge {
             }
         });
         if bytes > before {
-            all.limit_bytes();
             // Closing further connections would not help, because their memory is freed only later.
             if all.closing_bytes.load(Relaxed) > all.bytes_max / 2
                 && lock(&shared.state).counted_bytes() > all.bytes_max / 32
             {
                 self.account.evict();
             }
+            all.limit_bytes();
         }
     }
 }
