@@ -5,6 +5,7 @@ use bytes::Bytes;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
+use seedlog_log::values;
 use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, add_peer_service};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_runtime::rpc::{Listener, Services};
@@ -62,14 +63,14 @@ impl Machine {
     async fn produce(&self, text: &str) -> u64 {
         let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { node.produce(vec![record]).await.unwrap().first_offset }).await.unwrap()
+        host.spawn(async move { node.partition().produce(vec![record]).await.unwrap().first_offset }).await.unwrap()
     }
 
     /// As [`Machine::produce`], but returns the error.
     async fn try_produce(&self, text: &str) -> Result<u64, ProduceError> {
         let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { Ok(node.produce(vec![record]).await?.first_offset) }).await.unwrap()
+        host.spawn(async move { Ok(node.partition().produce(vec![record]).await?.first_offset) }).await.unwrap()
     }
 
     /// Another program fills the disk and leaves half of the reserve.
@@ -80,7 +81,9 @@ impl Machine {
     async fn read(&self, offset: u64) -> Bytes {
         let node = self.node().await;
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { node.read(offset, 1, 1).await.unwrap()[0].bytes.clone() }).await.unwrap()
+        host.spawn(async move { values(&node.partition().read(offset, 1, 1).await.unwrap(), offset)[0].bytes.clone() })
+            .await
+            .unwrap()
     }
 }
 
@@ -100,14 +103,14 @@ async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
 async fn cluster() -> Vec<Machine> {
     let machines: Vec<Machine> = (1..=NODES).map(Machine::build).collect();
     let first = machines[0].node().await;
-    first.ready().await.unwrap();
+    first.monitor().ready().await.unwrap();
     let host = Handle::current().get_node(machines[0].id).unwrap();
     let grown = host.spawn(async move {
         for node_id in 2..=NODES {
             let peer = Peer { name: format!("node-{node_id}"), rpc_addr: address(node_id), ..Peer::default() };
-            first.add_learner(node_id, peer).await.unwrap();
+            first.membership().add_learner(node_id, peer).await.unwrap();
         }
-        first.change_voters(BTreeSet::from_iter(1..=NODES), BTreeSet::new()).await.unwrap();
+        first.membership().change_voters(BTreeSet::from_iter(1..=NODES), BTreeSet::new()).await.unwrap();
     });
     grown.await.unwrap();
     machines
@@ -116,7 +119,8 @@ async fn cluster() -> Vec<Machine> {
 async fn leader(machines: &[Machine]) -> usize {
     loop {
         let nodes: Vec<Option<Node>> = machines.iter().map(|m| m.running.lock().unwrap().clone()).collect();
-        let leads = |node: &Option<Node>| node.as_ref().is_some_and(|node| node.status().role == Role::Leader);
+        let leads =
+            |node: &Option<Node>| node.as_ref().is_some_and(|node| node.monitor().status().role == Role::Leader);
         if let Some(at) = nodes.iter().position(leads) {
             return at;
         }
@@ -169,9 +173,9 @@ async fn a_leader_that_is_cut_off_answers_no_miss_and_takes_no_record() {
     let host = Handle::current().get_node(machines[cut].id).unwrap();
     let node = machines[cut].node().await;
     let alone = host.spawn(async move {
-        let produced = node.produce(vec![Bytes::from_static(b"alone")]).await;
+        let produced = node.partition().produce(vec![Bytes::from_static(b"alone")]).await;
         assert!(produced.is_err(), "{produced:?}");
-        let missed = node.read(1, 1, 1).await;
+        let missed = node.partition().read(1, 1, 1).await;
         assert!(!matches!(missed, Err(seedlog_raft::ReadError::OutOfRange { .. })), "{missed:?}");
     });
     assert_eq!(machines[(cut + 1) % 3].produce("record 1").await, 1);
@@ -196,10 +200,10 @@ async fn a_follower_behind_the_trim_point_gets_the_fold_and_then_the_rest() {
     }
     let node = machines[here].node().await;
     let host = Handle::current().get_node(machines[here].id).unwrap();
-    assert_eq!(host.spawn(async move { node.trim(250).await.unwrap() }).await.unwrap(), 250);
+    assert_eq!(host.spawn(async move { node.partition().trim(250).await.unwrap() }).await.unwrap(), 250);
     Handle::current().restart(machines[away].id);
     assert_eq!(machines[away].read(299).await, "record 299");
-    assert_eq!(machines[away].node().await.range(), (250, 300));
+    assert_eq!(machines[away].node().await.partition().range(), (250, 300));
 }
 
 #[tokio::test]
@@ -211,16 +215,16 @@ async fn a_removed_node_hears_no_more_and_a_leader_can_be_chosen() {
     let host = Handle::current().get_node(machines[to].id).unwrap();
     // The follower forwards both requests to the leader.
     let asked = host.spawn(async move {
-        let me = node.status().node_id;
-        node.transfer_leader(Some(me)).await.unwrap();
+        let me = node.monitor().status().node_id;
+        node.membership().transfer_leader(Some(me)).await.unwrap();
         me
     });
     let me = asked.await.unwrap();
     assert_eq!(leader(&machines).await, to);
     let gone = ((leads + 2) % 3) as u64 + 1;
     let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
-    host.spawn(async move { node.remove_member(gone).await.unwrap() }).await.unwrap();
-    let members = machines[to].node().await.status().members;
+    host.spawn(async move { node.membership().remove_member(gone).await.unwrap() }).await.unwrap();
+    let members = machines[to].node().await.monitor().status().members;
     assert_eq!(members.len(), 2, "{members:?}");
     assert!(members.iter().all(|member| member.node_id != gone && member.voter) && me != gone);
     machines[to].produce("after").await;
@@ -233,14 +237,18 @@ async fn a_removed_leader_makes_no_further_change() {
     let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
     let (me, other) = (leads as u64 + 1, ((leads + 1) % 3) as u64 + 1);
     let changed = host.spawn(async move {
-        node.remove_member(me).await.unwrap();
+        node.membership().remove_member(me).await.unwrap();
         // The first call comes while openraft still lets this node lead, the second one long after that.
-        (node.remove_member(other).await, node.remove_member(other).await, node.status().leader_id)
+        (
+            node.membership().remove_member(other).await,
+            node.membership().remove_member(other).await,
+            node.monitor().status().leader_id,
+        )
     });
     let refused = Err(ChangeError::NotLeader { leader: None });
     assert_eq!(changed.await.unwrap(), (refused.clone(), refused, None));
     machines[other as usize - 1].produce("the others go on").await;
-    assert_eq!(machines[other as usize - 1].node().await.status().members.len(), 2);
+    assert_eq!(machines[other as usize - 1].node().await.monitor().status().members.len(), 2);
 }
 
 #[tokio::test]
@@ -252,10 +260,10 @@ async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet(
     let stays = (leads + 2) % 3;
     let left = host.spawn(async move {
         // The last entry of this change is in the leader's log, and no other node has it yet.
-        let removal = node.remove_member(gone);
+        let removal = node.membership().remove_member(gone);
         let appended = async {
-            let mut changes = node.changes();
-            while node.status().members.len() > 2 {
+            let mut changes = node.membership().changes();
+            while node.monitor().status().members.len() > 2 {
                 changes.anything_changed().await;
             }
         };
@@ -263,11 +271,11 @@ async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet(
             _ = removal => {}
             () = appended => {}
         }
-        node.transfer_leader(None).await.unwrap();
-        node.remove_member(node.status().node_id).await
+        node.membership().transfer_leader(None).await.unwrap();
+        node.membership().remove_member(node.monitor().status().node_id).await
     });
     assert_eq!(left.await.unwrap(), Ok(()));
-    assert_eq!(machines[stays].node().await.status().members.len(), 1);
+    assert_eq!(machines[stays].node().await.monitor().status().members.len(), 1);
 }
 
 #[tokio::test]
@@ -277,12 +285,12 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     let (dead, other) = ((leads + 1) % 3, (leads + 2) % 3);
     let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
     machines[dead].kill();
-    while node.is_reachable(dead as u64 + 1) {
+    while node.monitor().is_reachable(dead as u64 + 1) {
         clock::sleep(Duration::from_millis(10)).await;
     }
     let remove = |at: usize| {
         let node = node.clone();
-        host.spawn(async move { node.remove_member(at as u64 + 1).await })
+        host.spawn(async move { node.membership().remove_member(at as u64 + 1).await })
     };
     let refused = remove(other).await.unwrap().unwrap_err();
     assert!(matches!(refused, ChangeError::NoLiveMajority { alive: 1, voters: 2, .. }), "{refused}");
@@ -300,13 +308,13 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let gone = ((leads + 1) % 3) as u64 + 1;
     let removed = host.spawn(async move {
         let mut begun = 0;
-        let removal = node.remove_member(gone);
+        let removal = node.membership().remove_member(gone);
         let ending = async {
-            let mut changes = node.changes();
+            let mut changes = node.membership().changes();
             loop {
-                if node.status().halfway_to.is_some() {
+                if node.monitor().status().halfway_to.is_some() {
                     begun += 1;
-                    let ended = node.change_voters(BTreeSet::new(), BTreeSet::new()).await;
+                    let ended = node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await;
                     assert_eq!(ended, Err(ChangeError::InProgress));
                 }
                 changes.anything_changed().await;
@@ -358,13 +366,13 @@ async fn a_leader_with_a_full_disk_hands_over_to_a_voter_with_space() {
     for machine in &machines {
         machine.fill_disk();
     }
-    let term = machines[now_leads].node().await.status().term;
+    let term = machines[now_leads].node().await.monitor().status().term;
     for _ in 0..100 {
         let refused = machines[other].try_produce("too much").await;
         assert!(matches!(refused, Err(ProduceError::DiskFull { .. }) | Ok(_)), "{refused:?}");
         clock::sleep(Duration::from_millis(100)).await;
     }
-    assert_eq!((leader(&machines).await, machines[now_leads].node().await.status().term), (now_leads, term));
+    assert_eq!((leader(&machines).await, machines[now_leads].node().await.monitor().status().term), (now_leads, term));
     machines[now_leads].disk.set_space_bytes(None);
     // One node with free space is no majority. A second one needs space, too.
     machines[other].disk.set_space_bytes(None);
@@ -473,12 +481,12 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
     machines[0].produce("record 0").await;
     let leads = leader(&machines).await;
     let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
-    let term = node.status().term;
+    let term = node.monitor().status().term;
     let (hurt, sound) = (&machines[(leads + 1) % 3], (leads + 2) % 3);
     let hurt_id = ((leads + 1) % 3) as u64 + 1;
     let transfer = |to: Option<u64>| {
         let node = node.clone();
-        host.spawn(async move { node.transfer_leader(to).await })
+        host.spawn(async move { node.membership().transfer_leader(to).await })
     };
     // Without this call, the node cannot end its recovery.
     set_versions(WithoutCall { path_end: "/Forward", address: address(leads as u64 + 1), ..WithoutCall::default() });
@@ -488,7 +496,7 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
             let marker = hurt.disk.open("/groups/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
             marker.write_all_at(b"a damaged file counts, too", 0).unwrap();
             Handle::current().restart(hurt.id);
-            assert!(hurt.node().await.is_tail_lost());
+            assert!(hurt.node().await.monitor().is_tail_lost());
         }
         match transfer(Some(hurt_id)).await.unwrap() {
             Err(ChangeError::CannotLead { node_id, name, reason }) => {
@@ -497,7 +505,7 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!((node.status().role, node.status().term), (Role::Leader, term));
+        assert_eq!((node.monitor().status().role, node.monitor().status().term), (Role::Leader, term));
         machines[leads].produce("more").await;
     }
     transfer(None).await.unwrap().unwrap();
