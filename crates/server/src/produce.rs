@@ -173,16 +173,16 @@ mod tests {
         accept(request, &Limits::default()).unwrap_err().to_string()
     }
 
-    #[test]
-    fn a_record_of_exactly_the_limit_goes_in_and_one_byte_more_names_both_numbers() {
+    #[tokio::test]
+    async fn a_record_of_exactly_the_limit_goes_in_and_one_byte_more_names_both_numbers() {
         let max = Limits::default().record_bytes_max;
         assert_eq!(accept(one(record(max)), &Limits::default()).map(|batch| batch.batch.count()), Ok(1));
         let refused = refusal(one(record(max + 1)));
         assert!(refused.contains(&(max + 1).to_string()) && refused.contains(&max.to_string()), "{refused}");
     }
 
-    #[test]
-    fn key_and_headers_count_too() {
+    #[tokio::test]
+    async fn key_and_headers_count_too() {
         let headers = vec![Header { name: "n".repeat(1 << 19), value: vec![0; 1 << 18].into() }];
         let large =
             Record { value: vec![0; 1 << 17].into(), key: Some(vec![0; 1 << 17].into()), headers, ..Record::default() };
@@ -205,16 +205,16 @@ mod tests {
         assert!(refusal(compressed(vec![record(1 << 20); 4])).contains("more than the limit of 4194304 bytes"));
     }
 
-    #[test]
-    fn exactly_one_of_record_and_records() {
+    #[tokio::test]
+    async fn exactly_one_of_record_and_records() {
         assert_eq!(accept(ProduceRequest::default(), &Limits::default()), Err(ApiError::EmptyRequest));
         let both = ProduceRequest { records: vec![record(1)], ..one(record(1)) };
         assert_eq!(accept(both, &Limits::default()), Err(ApiError::RecordAndRecords));
         assert_eq!(accept(batch(vec![record(1); 3]), &Limits::default()).map(|batch| batch.batch.count()), Ok(3));
     }
 
-    #[test]
-    fn fields_without_effect_or_meaning_are_refused_by_name() {
+    #[tokio::test]
+    async fn fields_without_effect_or_meaning_are_refused_by_name() {
         let base = one(record(1));
         let cases = [
             ("group", ProduceRequest { group: 1, ..base.clone() }),
@@ -233,8 +233,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn conditions_go_into_the_entry_as_they_were_given() {
+    #[tokio::test]
+    async fn conditions_go_into_the_entry_as_they_were_given() {
         let request = ProduceRequest {
             producer_id: "p".into(),
             sequence: 7,
@@ -252,8 +252,8 @@ mod tests {
         assert_eq!((expected_offset, fencing_token), (Some(0), Some(3)));
     }
 
-    #[test]
-    fn a_record_has_at_most_a_thousand_headers() {
+    #[tokio::test]
+    async fn a_record_has_at_most_a_thousand_headers() {
         let accepted = |headers| {
             let record = seedlog_api::v1::Record { headers: vec![Default::default(); headers], ..Default::default() };
             accept(ProduceRequest { record: Some(record), ..ProduceRequest::default() }, &Limits::default())
