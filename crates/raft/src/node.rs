@@ -2,11 +2,11 @@
 
 use crate::journal::{EndedCalls, Journal};
 use crate::late_clock::LateClock;
+use crate::membership::own::OwnMembership;
 use crate::peer::addresses::Addresses;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{Forwarder, Peers};
 use crate::process::Process;
-use crate::ready::OwnMembership;
 use crate::repair::tail_lost::TailLost;
 use crate::settings::NodeConfig;
 use crate::stop::StopReason;

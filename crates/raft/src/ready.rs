@@ -15,7 +15,7 @@ use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Why clients cannot use a node.
@@ -69,19 +69,6 @@ impl fmt::Display for Unready {
             Unready::NoLeader => f.write_str("no leader"),
             Unready::CatchingUp => f.write_str("this node has not applied all committed entries yet"),
         }
-    }
-}
-
-/// What this node knows of its own membership.
-#[derive(Default)]
-pub struct OwnMembership {
-    was_member: AtomicBool,
-    is_removed: AtomicBool,
-}
-
-impl OwnMembership {
-    pub fn new(was_member: bool) -> OwnMembership {
-        OwnMembership { was_member: was_member.into(), ..OwnMembership::default() }
     }
 }
 
