@@ -26,6 +26,9 @@ pub fn check(json: &[u8], has_records: bool) -> Result<(), String> {
                 return Err(format!("the string at byte {at} has {bytes} bytes, the limit in this place is {SMALL}"));
             }
             (at, field) = (at + bytes + 1, string);
+        } else if *byte != b':' && !byte.is_ascii_whitespace() {
+            // The next string is not the value of this field.
+            field = b"";
         }
     }
     match objects.saturating_sub(1) {
@@ -50,10 +53,12 @@ mod tests {
     #[test]
     fn only_the_bytes_of_records_may_be_long() {
         let long = r#"{\"{\\"#.repeat(SMALL);
-        let record = format!(r#"{{"record":{{"value_text":"{long}"}}}}"#);
+        let record = format!(r#"{{"record":{{"value_text" : "{long}"}}}}"#);
         assert_eq!(check(record.as_bytes(), true), Ok(()));
         let cases = [
             (record, false, "for this path is 65536"),
+            (format!(r#"{{"record":{{"value_text":"key","{long}":1}}}}"#), true, "has 393216 bytes"),
+            (format!(r#"{{"record":{{"key":null,"{long}":1}}}}"#), true, "has 393216 bytes"),
             (format!(r#"{{"records":"{long}"}}"#), true, "at byte 12 has 393216 bytes"),
             (format!(r#"{{"records":[{}{{}}]}}"#, "{},".repeat(ELEMENTS_MAX)), true, "65537 records"),
         ];
