@@ -65,7 +65,7 @@ pub enum Command {
     Consume(crate::consume::Consume),
     /// Say whether the cluster and each node are well
     Status(crate::status::Status),
-    /// Find out what is wrong with a cluster or a node, and what to do
+    /// Find the problems of a cluster or a node, and suggest fixes
     Doctor(crate::doctor::Doctor),
     /// Describe, trim or fence a topic, or set its retention
     #[command(subcommand)]

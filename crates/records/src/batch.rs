@@ -85,7 +85,7 @@ impl Batch {
     /// and leader epoch, and with the right maximum timestamp, which some clients leave out.
     ///
     /// # Errors
-    /// What is wrong with the batch, or the first error of `visit`. `bytes_max` is that of [`Batch::records`].
+    /// The first fault of the batch, or the first error of `visit`. `bytes_max` is that of [`Batch::records`].
     pub fn check<E: From<BadBatch>>(
         self,
         bytes_max: usize,

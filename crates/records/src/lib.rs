@@ -1,4 +1,4 @@
-//! The one format of records: Kafka's record batch, version 2. What a client sends is what disks hold and readers get.
+//! The one format of records: Kafka's record batch, version 2. Clients, disks and readers all use this format.
 //!
 //! A [`Builder`] encodes a [`Batch`]. [`Batch::parse`] reads only the header, [`Batch::check`] reads everything, and
 //! [`Batch::records`] gives the records. This crate has no I/O and no clock.

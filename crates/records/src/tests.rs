@@ -4,7 +4,7 @@ use crate::{Batch, Builder, Compression};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
 
-/// What two of Kafka's clients sent, each with all codecs in their order. `samples/make.py` has recorded it.
+/// Batches from two of Kafka's clients, each with all codecs in their order. `samples/make.py` recorded them.
 fn samples() -> Vec<Vec<u8>> {
     let lines = include_str!("../samples/batches.txt").lines();
     lines.map(|line| BASE64_STANDARD.decode(line.rsplit(' ').next().unwrap()).unwrap()).collect()

@@ -2,7 +2,7 @@
 //! node. The numbers are those of the process, as the limit of the operating system is.
 //!
 //! If too many connections are open, a new one replaces an old one, which `memory/account.rs` chooses.
-//! So nobody can keep health checks or the other nodes away by holding connections.
+//! So no client can keep health checks or the other nodes away by holding connections.
 
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;

@@ -218,7 +218,7 @@ impl Shape {
     }
 }
 
-/// The batch as a reader gets it who begins at the offset `from`.
+/// The batch for a reader that begins at the offset `from`.
 fn sent(stored: &seedlog_log::StoredBatch, from: u64) -> StoredBatch {
     StoredBatch {
         batch: stored.batch.bytes().clone(),

@@ -22,7 +22,8 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    /// Returns at least one record, at most `records_max`, and about `bytes_max` bytes at most; and these bytes.
+    /// Returns at least one record, at most `records_max`, and about `bytes_max` bytes at most.
+    /// The second value is the encoded length of these records.
     pub fn records(
         &self,
         batches: &[StoredBatch],

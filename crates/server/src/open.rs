@@ -62,22 +62,20 @@ impl Service {
             let what = format!("the name of the log has {} bytes, the limit is {LOG_NAME_BYTES_MAX}", log.len());
             return Err(ApiError::Malformed { what });
         }
-        self.permit(actions, log)?;
+        permit(self.acl(), self.caller(), actions, log)?;
         self.caller().account.promote(Rank::Client);
         self.check_cluster()?;
         // There is one log, and its name is empty.
         if log.is_empty() { Ok(&self.node().0) } else { Err(ApiError::UnknownLog { name: log.to_owned() }) }
     }
+}
 
-    fn permit(&self, actions: &[Action], log: &str) -> Result<(), ApiError> {
-        let Some(acl) = self.acl() else { return Ok(()) };
-        let Caller { address, identity, .. } = self.caller();
-        let Some(identity) = identity.as_ref().filter(|identity| identity.is_client) else {
-            return Err(ApiError::Unauthenticated);
-        };
-        let allowed = acl.check(&Identity::new(&identity.subject), actions, log, shown(*address));
-        allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() })
-    }
+/// Checks that the caller is a client and may do one of the `actions` with `log`.
+fn permit(acl: Option<&Acl>, caller: &Caller, actions: &[Action], log: &str) -> Result<(), ApiError> {
+    let Some(acl) = acl else { return Ok(()) };
+    let client = caller.identity.as_ref().filter(|identity| identity.is_client).ok_or(ApiError::Unauthenticated)?;
+    let allowed = acl.check(&Identity::new(&client.subject), actions, log, shown(caller.address));
+    allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() })
 }
 
 fn shown(address: Option<std::net::SocketAddr>) -> String {
@@ -91,7 +89,7 @@ pub fn guard(acl: Option<Acl>) -> Guard {
     Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
 }
 
-/// What a call of the method at `path` proves about its caller.
+/// The rank that a call of the method at `path` gives its connection.
 fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> {
     let service = path.split('/').nth(1).unwrap_or_default();
     if service == seedlog_raft::PEER_SERVICE {
@@ -105,10 +103,9 @@ fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> 
     if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
         return Ok(Rank::Stranger);
     }
-    let Some(acl) = acl else { return Ok(Rank::Client) };
-    let Some(client) = caller.identity.as_ref().filter(|identity| identity.is_client) else {
-        return Ok(Rank::Stranger);
-    };
-    let allowed = acl.check(&Identity::new(&client.subject), &ANY, "", shown(caller.address));
-    allowed.map(|()| Rank::Client).map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() }.into())
+    match permit(acl, caller, &ANY, "") {
+        Ok(()) => Ok(Rank::Client),
+        Err(ApiError::Unauthenticated) => Ok(Rank::Stranger),
+        Err(refused) => Err(refused.into()),
+    }
 }

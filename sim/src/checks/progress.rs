@@ -1,5 +1,5 @@
 //! While stalled or full disks are the only faults, the cluster makes progress within a bound: a majority with sound
-//! disks acknowledges writes, and a leader whose followers are full commits what it has, so that a trim works.
+//! disks acknowledges writes, and a leader whose followers are full commits its entries, so that a trim works.
 
 /// A leader needs up to 4 s to notice a stall, and perhaps a second attempt to hand over. Then the clients must give up
 /// their calls to it.
@@ -15,7 +15,7 @@ impl Progress {
     /// `position` must change again and again while it is `Some`. Returns whether it has changed.
     ///
     /// # Errors
-    /// A description of what is wrong.
+    /// If the position has not changed for 15 s. The text names the position and the time.
     pub fn see(&mut self, now_ns: u64, position: Option<u64>) -> Result<bool, String> {
         match (self.last, position) {
             (Some((last, since_ns)), Some(position)) if last == position => match now_ns - since_ns {

@@ -1,4 +1,4 @@
-//! Tells the check [`progress`](crate::checks::progress) what must move.
+//! Tells the check [`progress`](crate::checks::progress) which position must move.
 
 use super::{Supervisor, Watched};
 use crate::world::now_ns;

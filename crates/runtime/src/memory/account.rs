@@ -19,12 +19,12 @@ const STRANGERS_PARTS: usize = 8;
 /// A closed connection frees its memory within this time.
 const CLOSING_MAX: Duration = Duration::from_millis(500);
 
-/// What the node knows about the other end of a connection.
+/// The kind of caller at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// The connection has made no call that needs a permission and has it.
     Stranger,
-    /// Another node. Raft limits what it holds, so its connection is neither counted nor closed.
+    /// Another node. Raft limits its messages, so its connection is neither counted nor closed.
     Node,
     /// Also a node that has made a call of a client on this connection.
     Client,
@@ -184,7 +184,8 @@ impl Account {
     }
 
     /// Returns when the connection may read records for a further answer. While memory is scarce, a client must first
-    /// take its earlier answers. One that takes nothing for a second goes on, and is closed if its answers pile up.
+    /// take its earlier answers. If the client takes none for a second, the read begins, and the node closes the
+    /// connection once the answers exceed the budget.
     pub async fn begin_read(&self) -> Option<SemaphorePermit<'_>> {
         let (all, shared) = self.0.as_ref()?;
         let permit = shared.reads.acquire().await.ok();

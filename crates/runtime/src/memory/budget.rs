@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 const MIB: usize = 1 << 20;
-/// What the program, Raft and the work in progress on the threads take in the smallest node.
+/// The bytes that the program, Raft and the work in progress on the threads take in the smallest node.
 const OWN_BYTES: usize = 128 * MIB;
 
 static CURRENT: OnceLock<Budget> = OnceLock::new();

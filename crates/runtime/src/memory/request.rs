@@ -40,7 +40,7 @@ struct Messages {
 
 impl Request {
     pub fn new(body: tonic::body::Body, transport: Transport) -> Request {
-        transport.read(None, [false, true]);
+        transport.read(None, false, true);
         Request { body, transport, is_behind: true, grpc: None }
     }
 
@@ -60,7 +60,7 @@ impl Request {
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.transport.read(None, [self.is_behind, false]);
+        self.transport.read(None, self.is_behind, false);
     }
 }
 
@@ -78,7 +78,8 @@ impl Body for Request {
             }
             let frame = Pin::new(&mut *body).poll_frame(context);
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
-            transport.read(data.map(Bytes::len), [std::mem::replace(is_behind, data.is_some()), data.is_some()]);
+            transport.read(data.map(Bytes::len), *is_behind, data.is_some());
+            *is_behind = data.is_some();
             match (&mut *grpc, data) {
                 (Some(messages), Some(data)) => messages.rest = data.clone(),
                 _ => return frame,

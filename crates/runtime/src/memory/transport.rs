@@ -8,7 +8,7 @@ use tonic::codegen::http::Request;
 const CALL_BYTES: usize = 24 << 10;
 /// The head of an answer that waits for the socket, with the state of its stream.
 const HEAD_BYTES: usize = 2 << 10;
-/// What the HTTP/2 library needs for each frame in its queues.
+/// The bytes that the HTTP/2 library needs for each frame in its queues.
 pub(super) const FRAME_BYTES: usize = 512;
 /// The charge changes in steps of this size, so that small calls do not change it at all.
 const STEP_BYTES: usize = 16 << 10;
@@ -22,7 +22,7 @@ pub fn call_bytes<B>(request: &Request<B>) -> usize {
     CALL_BYTES + 2 * (target + headers)
 }
 
-/// Counts what the HTTP/2 library has queued for one connection. Clones share the count.
+/// Counts the bytes that the HTTP/2 library has queued for one connection. Clones share the count.
 #[derive(Clone, Default)]
 pub struct Transport(Arc<Mutex<Queued>>);
 
@@ -61,10 +61,10 @@ impl Transport {
         });
     }
 
-    /// A call has read a frame of this length, or none. `behind`: whether it may have unread bytes, before and after.
-    pub(super) fn read(&self, frame: Option<usize>, behind: [bool; 2]) {
+    /// A call has read a frame of this length, or none. A call is behind while it may have unread bytes.
+    pub(super) fn read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
         self.change(|queued| {
-            queued.calls_behind = queued.calls_behind + usize::from(behind[1]) - usize::from(behind[0]);
+            queued.calls_behind = queued.calls_behind + usize::from(is_behind) - usize::from(was_behind);
             queued.unread_bytes = queued.unread_bytes.saturating_sub(frame.map_or(0, |bytes| FRAME_BYTES + bytes));
         });
     }
