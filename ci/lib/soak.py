@@ -82,7 +82,7 @@ class Node:
         log = Log(self.rpc)
         while True:
             try:
-                for record in log.tail(self.seen):
+                for record in log.tail("default", 0, self.seen):
                     self.check(record)
             except LogError as error:
                 if not error.is_passing:
@@ -171,7 +171,7 @@ class Soak:
         return thread
 
     def produce(self, name: str, load: dict, *servers: str) -> None:
-        log = Log(*servers)
+        log, producer_id = Log(*servers), None
         while not self.over.wait(load["pause_seconds"]):
             first, offsets = self.sent[name]
             count = load["records"]
@@ -180,7 +180,8 @@ class Soak:
             while offset is None:
                 try:
                     records = [pb.Record(value=value) for value in values]
-                    offset = log.produce(records, producer_id=name, sequence=first).offset
+                    producer_id = producer_id or log.register_producer()
+                    offset = log.produce("default", records, producer_id=producer_id, sequence=first).offset
                 except LogError as error:
                     if not error.is_passing or self.over.is_set():
                         return problem(f"{name} cannot write record {first}: {error}")
@@ -263,7 +264,8 @@ class Soak:
                 ends.append(self.end)
                 if not fault:
                     # The tails must read each record before it goes.
-                    self.nodes[0].call("/v1/trim", {"first_offset": min(ends[0], *(node.seen for node in self.nodes))})
+                    first_offset = min(ends[0], *(node.seen for node in self.nodes))
+                    self.nodes[0].call("/v1/topics/default/trim", {"first_offset": first_offset})
 
     def compare(self) -> None:
         """Each node has the acknowledged records, once and at their offsets."""

@@ -39,6 +39,11 @@ def mean(histogram: str) -> str:
     return f"{rate(f'{histogram}_sum')} / {rate(f'{histogram}_count')}"
 
 
+def top_topics(query: str) -> dict[str, str]:
+    """Each node reports the same topics, so a sum would count them several times."""
+    return {"{{topic}}": f"topk(10, max by (topic) ({query}))"}
+
+
 # For each panel: title, unit, what a bad value means, and the queries by their legends. A metric that is 0 or 1 has
 # the colours and texts of these values instead of a unit.
 ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str, str]]]] = {
@@ -151,7 +156,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Tails",
             "short",
-            "Clients that follow the end of the log.",
+            "Clients that follow the end of a partition.",
             {NODE: "seedlog_tails{NODES}"},
         ),
         (
@@ -165,6 +170,44 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
             "bytes",
             "At its limit (at most 32 MiB), further requests wait: a disk or the network is too slow.",
             {NODE: "seedlog_in_flight_bytes{NODES}"},
+        ),
+    ],
+    "Topics": [
+        (
+            "Appended records by topic",
+            "cps",
+            "The ten busiest topics. `(others)` is the sum of those after the 200 oldest ones.",
+            top_topics("rate(seedlog_topic_appended_records_total{NODES}[$__rate_interval])"),
+        ),
+        (
+            "Appended bytes by topic",
+            "Bps",
+            "The ten busiest topics, after compression.",
+            top_topics("rate(seedlog_topic_appended_bytes_total{NODES}[$__rate_interval])"),
+        ),
+        (
+            "Size by topic",
+            "bytes",
+            "The ten largest topics. If one only grows, set a retention: `seedlog topic set`.",
+            top_topics("seedlog_topic_kept_bytes{NODES}"),
+        ),
+        (
+            "Lag of tails by topic",
+            "short",
+            "Records that the slowest tails have not received yet. Growth means that a client is too slow.",
+            top_topics("seedlog_topic_tail_lag_records{NODES}"),
+        ),
+        (
+            "Topics, partitions and producers",
+            "short",
+            "A cluster has at most 1,000 topics and 10,000 partitions. It forgets idle producers if they are too many.",
+            {what: f"max(seedlog_{what}{{NODES}})" for what in ("topics", "partitions", "producers")},
+        ),
+        (
+            "Live and dead bytes",
+            "bytes",
+            "Deleted records take space until their whole segment can go. `seedlog status` names the topics that need it.",
+            {what: f"max(seedlog_{what}_bytes{{NODES}})" for what in ("live", "dead", "held_back")},
         ),
     ],
     "Latency": [

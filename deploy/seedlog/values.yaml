@@ -21,8 +21,8 @@ persistence:
   # The default is the cluster's default storage class.
   storageClass: ""
 
-# Settings of the nodes by their names in docs/configuration.md: limits, traces, dead-server-grace and the log's filter,
-# such as:
+# Settings of the nodes by their names in docs/configuration.md: limits, traces, auto-create-topics, dead-server-grace
+# and the log's filter, such as:
 #   segment-bytes-max: 128MiB
 #   otlp-endpoint: http://collector.monitoring:4317
 config: {}

@@ -1,5 +1,5 @@
 """Makes common mistakes and prints the server's answer to each: code, reason and facts for programs, and a message for
-people.
+people. The program writes two records to the topic `errors`.
 
     python errors.py 127.0.0.1:8400
 """
@@ -12,15 +12,18 @@ from seedlog import Log, LogError, arguments
 def main(addresses: str) -> None:
     log = Log(*addresses.split(","))
     record = pb.Record(value=b"hi")
-    first = log.produce([record], producer_id="errors.py", sequence=7, allow_sequence_gap=True)
+    producer = log.register_producer()
+    first = log.produce("errors", [record, record], producer_id=producer, sequence=0)
     mistakes = {
-        "reading past the end": lambda: log.read(1 << 40),
-        "producing nothing": lambda: log.produce([]),
-        "a record of 2 MiB": lambda: log.produce([pb.Record(value=bytes(2 << 20))]),
-        "a log that is not there": lambda: log.produce([record], log="journal"),
-        "an offset that is taken": lambda: log.produce([record], expected_offset=first.offset),
-        "a sequence too far": lambda: log.produce([record], producer_id="errors.py", sequence=99),
-        "an old sequence": lambda: log.produce([record], producer_id="errors.py", sequence=6),
+        "reading past the end": lambda: log.read("errors", 0, 1 << 40),
+        "producing nothing": lambda: log.produce("errors", []),
+        "a record of 2 MiB": lambda: log.produce("errors", [pb.Record(value=bytes(2 << 20))]),
+        "a misspelt topic": lambda: log.read("erors", 0, 0),
+        "a missing partition": lambda: log.read("errors", 7, 0),
+        "an offset that is taken": lambda: log.produce("errors", [record], expected_offset=first.offset),
+        "a sequence too far": lambda: log.produce("errors", [record], producer_id=producer, sequence=99),
+        "an old sequence": lambda: log.produce("errors", [record], producer_id=producer, sequence=1),
+        "an invented producer": lambda: log.produce("errors", [record], producer_id=7),
     }
     for what, mistake in mistakes.items():
         try:

@@ -13,8 +13,8 @@ import grpc
 from google.rpc import error_details_pb2
 from grpc_status import rpc_status
 
+from log.v1 import admin_pb2, admin_pb2_grpc, log_pb2_grpc
 from log.v1 import log_pb2 as pb
-from log.v1 import log_pb2_grpc
 
 # The limit of one attempt. A server waits 5 s for a leader and then reports that nothing was written; the client must
 # wait longer to receive this answer.
@@ -88,8 +88,8 @@ def credentials() -> grpc.ChannelCredentials | None:
 
 
 class Log:
-    """A log. `addresses` are those of one or more of its servers (`host:port`). They name the other servers. Writes go
-    to the leader, and reads to all servers in turn."""
+    """A cluster. `addresses` are those of one or more of its servers (`host:port`). They name the other servers. Writes
+    go to the leader, and reads to all servers in turn."""
 
     def __init__(self, *addresses: str):
         self._given, self._credentials = addresses, credentials()
@@ -99,14 +99,14 @@ class Log:
         self._leader, self._servers = addresses[0], itertools.cycle(addresses)
         self._find_servers()
 
-    def _stub(self, address: str) -> log_pb2_grpc.LogStub:
+    def _stub(self, address: str, service=log_pb2_grpc.LogStub):
         if address not in self._channels:
             self._channels[address] = (
                 grpc.secure_channel(address, self._credentials, options=CHANNEL_OPTIONS)
                 if self._credentials
                 else grpc.insecure_channel(address, options=CHANNEL_OPTIONS)
             )
-        return log_pb2_grpc.LogStub(self._channels[address])
+        return service(self._channels[address])
 
     def _find_servers(self) -> None:
         """Asks which servers the cluster has and which one leads. If no server answers, everything stays as it is."""
@@ -121,32 +121,48 @@ class Log:
                 self._servers = itertools.cycle(random.sample([server.rpc_addr for server in servers], len(servers)))
                 return
 
-    def produce(self, records: list[pb.Record], **conditions) -> pb.ProduceResponse:
-        """Appends the records as one batch. When this returns, a majority of the servers has synced them.
+    def describe(self, topic: str, **fields) -> admin_pb2.DescribeTopicResponse:
+        """The id, the partitions and the settings of a topic. `fields` are further fields of DescribeTopicRequest."""
+        request, admin = admin_pb2.DescribeTopicRequest(topic=topic, **fields), admin_pb2_grpc.AdminServiceStub
+        return self._tried(
+            lambda: self._stub(self._leader, admin).DescribeTopic(request, TRY_SECONDS, self._cluster), True
+        )
 
-        `conditions` are further fields of ProduceRequest. If the outcome is unknown, the call is repeated only with a
-        `producer_id`."""
-        request = pb.ProduceRequest(records=records, **conditions)
+    def register_producer(self) -> int:
+        """A new id for exactly-once produces. In each partition, the producer numbers its records from 0."""
+        request = pb.RegisterProducerRequest()
+        return self._tried(
+            lambda: self._stub(self._leader).RegisterProducer(request, TRY_SECONDS, self._cluster), True
+        ).producer_id
+
+    def produce(self, topic: str, records: list[pb.Record], **fields) -> pb.ProduceResponse:
+        """Appends the records to one partition. When this returns, a majority of the servers has synced them.
+
+        `fields` are further fields of ProduceRequest. Without a `partition`, the server chooses one by the key. If the
+        outcome is unknown, the call is repeated only with a `producer_id`."""
+        request = pb.ProduceRequest(topic=topic, records=records, **fields)
         repeatable = bool(request.producer_id)
         return self._tried(lambda: self._stub(self._leader).Produce(request, TRY_SECONDS, self._cluster), repeatable)
 
-    def read(self, offset: int, records_max: int = 1000) -> list[pb.Record]:
+    def read(self, topic: str, partition: int, offset: int, records_max: int = 1000) -> list[pb.Record]:
         """Reads records from an offset on, at least one."""
-        request = pb.ConsumeRequest(offset=offset, max_records=records_max)
+        request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=records_max)
         answer = self._tried(lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True)
         return answer.records
 
-    def tail(self, offset: int) -> Iterator[pb.Record]:
+    def tail(self, topic: str, partition: int, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
         server."""
+        request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=1000)
         failing_since = None
         while True:
             try:
-                request = pb.ConsumeRequest(offset=offset, max_records=1000)
                 for answer in self._stub(next(self._servers)).ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
+                    # With the id, the tail never continues in a new topic of the same name.
+                    request.topic_id = answer.topic_id
                     for record in answer.records:
-                        offset = record.offset + 1
+                        request.offset = record.offset + 1
                         yield record
             except grpc.RpcError as broken:
                 error = LogError(broken)

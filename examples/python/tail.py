@@ -1,6 +1,6 @@
-"""Prints the records from an offset on, and waits for new ones:
+"""Prints the records of a partition, and waits for new ones. The topic is followed by the partition and the offset:
 
-    python tail.py 127.0.0.1:8400,127.0.0.1:8410,127.0.0.1:8420 0
+    python tail.py 127.0.0.1:8400,127.0.0.1:8410,127.0.0.1:8420 orders 0 0
 """
 
 import sys
@@ -8,12 +8,12 @@ import sys
 from seedlog import Log, LogError, arguments
 
 
-def main(addresses: str, offset: str = "0") -> None:
+def main(addresses: str, topic: str, partition: str = "0", offset: str = "0") -> None:
     log = Log(*addresses.split(","))
     start = int(offset)
     while True:
         try:
-            for record in log.tail(start):
+            for record in log.tail(topic, int(partition), start):
                 print(f"{record.offset}: {record.value.decode(errors='replace')}", flush=True)
                 start = record.offset + 1
         except LogError as error:

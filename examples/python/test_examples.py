@@ -20,6 +20,7 @@ from seedlog import Log, LogError
 SEEDLOG = os.environ["SEEDLOG"]
 HERE = os.path.dirname(os.path.abspath(__file__))
 PATIENCE_SECONDS = 60
+TOPIC = "orders"
 
 
 def free_port(step: int = 0, nodes: int = 1) -> int:
@@ -105,31 +106,32 @@ class OneNode(unittest.TestCase):
         return file, lines
 
     def values(self, count: int) -> list[bytes]:
-        """All values in the log; there must be `count` of them."""
+        """All values in the topic; there must be `count` of them."""
         values: list[bytes] = []
         while len(values) < count:
-            values += [record.value for record in self.log.read(len(values))]
+            values += [record.value for record in self.log.read(TOPIC, 0, len(values))]
         with self.assertRaises(LogError) as end:
-            self.log.read(count)
+            self.log.read(TOPIC, 0, count)
         self.assertEqual(end.exception.facts["next"], str(count))
         return values
 
     def test_what_is_produced_is_tailed_with_what_comes_later(self):
-        self.assertEqual(output("produce.py", self.dev.addresses, "one", "two"), "offsets 0 to 1\n")
-        tail = example("tail.py", self.dev.addresses, "1")
+        said = output("produce.py", self.dev.addresses, TOPIC, "one", "two")
+        self.assertEqual(said, "partition 0, offsets 0 to 1\n")
+        tail = example("tail.py", self.dev.addresses, TOPIC, "0", "1")
         try:
             self.assertEqual(tail.stdout.readline(), "1: two\n")
-            self.assertEqual(output("produce.py", self.dev.addresses, "drei"), "offsets 2 to 2\n")
+            self.assertEqual(output("produce.py", self.dev.addresses, TOPIC, "drei"), "partition 0, offsets 2 to 2\n")
             self.assertEqual(tail.stdout.readline(), "2: drei\n")
         finally:
             tail.kill()
             tail.communicate()
 
     def test_a_record_has_what_it_was_given_whoever_wrote_it(self):
-        output("produce.py", self.dev.addresses, "one")
-        command = [SEEDLOG, "produce", "--addr", self.dev.addresses, "--key", "k", "--header", "a=b"]
+        output("produce.py", self.dev.addresses, TOPIC, "one")
+        command = [SEEDLOG, "produce", "--addr", self.dev.addresses, "-t", TOPIC, "--key", "k", "--header", "a=b"]
         subprocess.run(command, input=b"two\n", check=True, stdout=subprocess.DEVNULL)
-        ours, theirs = self.log.read(0)
+        ours, theirs = self.log.read(TOPIC, 0, 0)
         self.assertEqual((ours.value, ours.key, ours.headers[0].value), (b"one", b"example", b"produce.py"))
         self.assertEqual((theirs.offset, theirs.value, theirs.key), (1, b"two", b"k"))
         self.assertEqual([(header.name, header.value) for header in theirs.headers], [("a", b"b")])
@@ -137,47 +139,60 @@ class OneNode(unittest.TestCase):
     def test_every_mistake_is_answered_with_its_facts(self):
         said = output("errors.py", self.dev.addresses).splitlines()
         for line, wanted in zip(said, [
-            "reading past the end: OUT_OF_RANGE OFFSET_OUT_OF_RANGE (asked=1099511627776 first=0 next=1; not written)",
+            "reading past the end: OUT_OF_RANGE OFFSET_OUT_OF_RANGE (asked=1099511627776 first=0 next=2; not written)",
             "producing nothing: INVALID_ARGUMENT EMPTY_REQUEST (; not written)",
             "a record of 2 MiB: INVALID_ARGUMENT RECORD_TOO_LARGE (bytes=2097152 index=0 max=1048576; not written)",
-            "a log that is not there: NOT_FOUND UNKNOWN_LOG (name=journal; not written)",
-            "an offset that is taken: ABORTED EXPECTED_OFFSET (expected=0 next=1; not written)",
-            "a sequence too far: FAILED_PRECONDITION SEQUENCE_GAP (expected=8 sequence=99; not written)",
-            "an old sequence: FAILED_PRECONDITION SEQUENCE_TOO_OLD (expected=8 sequence=6; not written)",
+            "a misspelt topic: NOT_FOUND UNKNOWN_TOPIC (name=erors similar=errors; not written)",
+            "a missing partition: NOT_FOUND UNKNOWN_PARTITION (name=errors partition=7 partitions=1; not written)",
+            "an offset that is taken: ABORTED EXPECTED_OFFSET (expected=0 next=2; not written)",
+            "a sequence too far: FAILED_PRECONDITION SEQUENCE_GAP (expected=2 sequence=99; not written)",
+            "an old sequence: FAILED_PRECONDITION SEQUENCE_TOO_OLD (expected=2 sequence=1; not written)",
+            "an invented producer: FAILED_PRECONDITION PRODUCER_FORGOTTEN (id=7; not written)",
         ], strict=True):
             self.assertTrue(line.startswith(wanted), f"{line!r} should start with {wanted!r}")
 
     def test_each_line_is_there_once_though_the_node_is_killed_again_and_again(self):
         file, lines = self.lines(20_000)
-        running = example("exactly_once.py", self.dev.addresses, "import", file)
+        running = example("exactly_once.py", self.dev.addresses, TOPIC, file)
         for kills in range(1, 4):
             self.grown(kills * 2000)
             self.dev.kill()
             self.dev.start()
         said, _ = running.communicate(timeout=PATIENCE_SECONDS)
-        self.assertEqual((running.returncode, said), (0, "20000 lines are in the log\n"))
+        self.assertEqual((running.returncode, said), (0, "20000 lines are in the topic\n"))
         self.assertEqual(self.values(len(lines)), lines)
 
     def test_a_run_that_was_killed_is_finished_by_the_next_and_a_third_adds_nothing(self):
         file, lines = self.lines(20_000)
-        running = example("exactly_once.py", self.dev.addresses, "import", file)
+        running = example("exactly_once.py", self.dev.addresses, TOPIC, file)
         self.grown(3000)
         running.kill()
         running.communicate()
         for _ in range(2):
-            self.assertEqual(output("exactly_once.py", self.dev.addresses, "import", file), "20000 lines are in the log\n")
+            said = output("exactly_once.py", self.dev.addresses, TOPIC, file)
+            self.assertEqual(said, "20000 lines are in the topic\n")
             self.assertEqual(self.values(len(lines)), lines)
+
+    def test_a_second_run_with_other_lines_fails_and_adds_nothing(self):
+        file, lines = self.lines(3)
+        output("exactly_once.py", self.dev.addresses, TOPIC, file)
+        with open(file, "w") as opened:
+            opened.write("other\n" * 5)
+        refused = example("exactly_once.py", self.dev.addresses, TOPIC, file)
+        refused.communicate(timeout=PATIENCE_SECONDS)
+        self.assertEqual((refused.returncode, self.values(3)), (1, lines))
 
     def test_without_a_producer_nothing_is_sent_twice_that_may_be_there(self):
         self.dev.kill()
         with self.assertRaises(LogError) as lost:
-            self.log.produce([pb.Record(value=b"x")])
+            self.log.produce(TOPIC, [pb.Record(value=b"x")])
         self.assertTrue(lost.exception.maybe_written)
         self.dev.start()
 
     def grown(self, to: int) -> None:
-        """Returns when the log has more than `to` records."""
-        for record in self.log.tail(to):
+        """Returns when the topic has more than `to` records."""
+        self.log.describe(TOPIC, for_produce=True)
+        for record in self.log.tail(TOPIC, 0, to):
             return
 
 
@@ -194,21 +209,22 @@ class Cluster(unittest.TestCase):
             seen: list[bytes] = []
 
             def follow():
-                for record in log.tail(0):
+                for record in log.tail(TOPIC, 0, 0):
                     seen.append(record.value)
                     if record.offset + 1 == count:
                         return
 
+            log.describe(TOPIC, for_produce=True)
             following = threading.Thread(target=follow, daemon=True)
             following.start()
-            running = example("exactly_once.py", dev.addresses, "import", file)
+            running = example("exactly_once.py", dev.addresses, TOPIC, file)
             deadline = time.monotonic() + PATIENCE_SECONDS
             while len(seen) < 2000 and time.monotonic() < deadline:
                 time.sleep(0.01)
             leader = next(node for node in dev.ready["nodes"] if node["name"] == dev.ready["leader"])
             os.kill(leader["pid"], signal.SIGKILL)
             said, _ = running.communicate(timeout=PATIENCE_SECONDS)
-            self.assertEqual((running.returncode, said), (0, f"{count} lines are in the log\n"))
+            self.assertEqual((running.returncode, said), (0, f"{count} lines are in the topic\n"))
             following.join(PATIENCE_SECONDS)
             self.assertEqual(seen, [b"line %d" % number for number in range(count)])
 
@@ -222,11 +238,12 @@ class Cluster(unittest.TestCase):
                 files = {"ca": "ca.pem", "cert": f"{name}-client.pem", "key": f"{name}-client-key.pem"}
                 return [f"--tls-{use}={scratch}/data/certs/{file}" for use, file in files.items()]
 
-            self.assertEqual(output("produce.py", *flags("root"), first, "one"), "offsets 0 to 0\n")
-            refused = example("produce.py", *flags("nobody"), first, "two")
+            said = output("produce.py", *flags("root"), first, TOPIC, "one")
+            self.assertEqual(said, "partition 0, offsets 0 to 0\n")
+            refused = example("produce.py", *flags("nobody"), first, TOPIC, "two")
             refused.communicate(timeout=PATIENCE_SECONDS)
             self.assertNotEqual(refused.returncode, 0)
-            tail = example("tail.py", *flags("root"), first, "0")
+            tail = example("tail.py", *flags("root"), first, TOPIC, "0")
             try:
                 self.assertEqual(tail.stdout.readline(), "0: one\n")
             finally:

@@ -1,6 +1,6 @@
 //! Access control in the simulation: whose certificate each caller would show, and the policy files of the machines.
 
-use crate::workload::{GUEST, INTRUDER};
+use crate::workload::{GUEST, INTRUDER, TENANT};
 
 use seedlog_auth::{Acl, Files, MODEL};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
@@ -9,11 +9,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
-const POLICY: &str =
-    "p, client, *, produce\np, client, *, consume\np, client, *, admin\np, guest, *, consume\np, server, *, peer\n";
+const POLICY: &str = "p, client, *, produce\np, client, *, consume\np, client, *, admin\np, guest, *, consume\np, server, *, peer\n\
+     p, tenant, orders, produce\np, tenant, orders, consume\np, tenant, orders, admin\n";
 
-/// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, and one to
-/// `nobody`, which has no permission.
+/// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, one to
+/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission.
 pub fn identity(address: SocketAddr) -> Option<Identity> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let [_, second, high, low] = ip.octets();
@@ -23,6 +23,7 @@ pub fn identity(address: SocketAddr) -> Option<Identity> {
         _ if is_node => "server",
         INTRUDER => "nobody",
         GUEST => "guest",
+        TENANT => "tenant",
         _ => "client",
     };
     Some(Identity { subject: subject.to_owned(), is_client: !is_node, is_node })

@@ -92,7 +92,7 @@ pub fn meaning(line: &str) -> Option<(Subject, Kind)> {
             let kind = if first == "the" { Kind::Fault } else { Kind::Read };
             Some((Subject::World, kind))
         }
-        "trim" | "retention" => Some((Subject::World, Kind::Admin)),
+        "trim" | "retention" | "topic" => Some((Subject::World, Kind::Admin)),
         "reader:" => Some((Subject::World, Kind::Read)),
         "complaint" => Some((Subject::World, Kind::Complaint)),
         _ => None,
@@ -131,7 +131,7 @@ mod tests {
             ("fault on node 3: Pause { for_ms: 7 }", Subject::Node(3), Kind::Fault),
             ("fault NetworkStorm { for_ms: 7 }", Subject::World, Kind::Fault),
             ("node 2 crashes, power loss: None", Subject::Node(2), Kind::Crash),
-            ("node 12 is ready, with offsets 0..7", Subject::Node(12), Kind::Start),
+            ("node 12 is ready, with 7 records", Subject::Node(12), Kind::Start),
             ("node 1 disk write /data/x at 0 length 7 content 3: Ok(())", Subject::Node(1), Kind::Disk),
             ("disk sync /data/x at 0 length 0 content 0: Ok(())", Subject::Node(1), Kind::Disk),
             ("producer 1 calls with 3 records, 7 so far", Subject::Client(1), Kind::Call),

@@ -1,4 +1,5 @@
-//! What the clients did and which answers they got. The checks use only this, and never the nodes' internal state.
+//! What the clients did in one partition, and which answers they got. The checks use only this, and never the nodes'
+//! internal state. They call the records of a partition its log.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +12,15 @@ pub struct Produce {
     /// When the first attempt began.
     pub called_ns: u64,
     pub outcome: Outcome,
-    /// The sequence number of the first record, if the producer retries.
+    /// The number of the first record among those of its producer, if the producer retries.
     pub sequence: Option<u64>,
     /// Which of the client's producers made the call, if the producers stop at the first failure.
     pub in_order: Option<u64>,
     /// Which of the client's successive producers made the call; each has its own producer id.
     pub life: u64,
     pub fencing_token: Option<u64>,
+    /// A producer that resumed said that the log has the records, and named no offset.
+    pub is_skipped: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -167,18 +170,32 @@ pub struct History {
     pub last_range: (u64, u64),
     /// The logs on the nodes' own disks, and perhaps a restored backup.
     pub replicas: Vec<Replica>,
-    /// Violations that were found during the run.
-    pub complaints: Vec<Complaint>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Complaint {
-    pub check: &'static str,
-    pub what: String,
-    pub at_ns: u64,
+    /// The end of the log when its topic was deleted.
+    pub deleted_at: Option<u64>,
 }
 
 impl History {
+    /// All records that clients have read.
+    pub fn all_read(&self) -> impl Iterator<Item = &Seen> {
+        self.seen.iter().chain(&self.reads).chain(&self.last)
+    }
+
+    /// The offsets and values of all records that were read or acknowledged, also of trimmed ones.
+    pub fn placed(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        let acked = self.acked().flat_map(|(first, produce)| (first..).zip(produce.values.iter().map(Vec::as_slice)));
+        acked.chain(self.all_read().map(|seen| (seen.offset, seen.value.as_slice())))
+    }
+
+    /// If the log appended a call that began at this time or later, its records are in `last`.
+    pub fn untrimmed_since_ns(&self) -> u64 {
+        let (first, _) = self.last_range;
+        let answered = self.produces.iter().filter_map(|produce| match produce.outcome {
+            Outcome::Acked { first_offset, at_ns } if first_offset >= first => Some(at_ns + 1),
+            _ => None,
+        });
+        if first == 0 { 0 } else { answered.min().unwrap_or(u64::MAX) }
+    }
+
     /// The offset after the last acknowledged record.
     pub fn acked_next_offset(&self) -> u64 {
         self.acked().map(|(offset, produce)| offset + produce.values.len() as u64).max().unwrap_or(0)

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! seed -> plan/ -> run.rs -> supervisor/ (faults, restarts) -> machine.rs (one agent)
-//!                         -> workload/   (clients)          -> history.rs -> checks/
+//!                         -> workload/   (clients)          -> histories.rs (a history.rs for each partition) -> checks/
 //!                         -> event.rs, trace.rs (events and their hash)   -> timeline/ (HTML page, Perfetto trace)
 //! a failing plan -> shrink/ -> a smaller one
 //! command/: the command line `cargo sim`
@@ -15,6 +15,7 @@
 pub mod checks;
 pub mod event;
 pub mod health;
+pub mod histories;
 pub mod history;
 pub mod plan;
 pub mod released;

@@ -33,7 +33,7 @@ pub fn address(site: u32, number: u32) -> String {
     format!("{}:{RPC_PORT}", name(site, number))
 }
 
-fn name(site: u32, number: u32) -> String {
+pub fn name(site: u32, number: u32) -> String {
     if site == 0 { format!("node-{number}") } else { format!("node-{number}-of-site-{site}") }
 }
 
@@ -205,9 +205,11 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     let observer = world.clone();
     // In a cluster of one node, events do not name the node.
     let who = if plan.nodes > 1 { format!("node {number} ") } else { String::new() };
+    let has_topics = plan.topics().len() > 1;
     disk.observe(Box::new(move |event| {
         let is_small = !event.path.extension().is_some_and(|extension| extension == "store" || extension == "index");
         match event.operation {
+            "rename" if has_topics && event.path.ends_with("start.tmp") => observer.fired("purge_with_several_topics"),
             "read_error" if is_small => observer.fired("small_file_unreadable"),
             "write_error" | "sync_error" if is_small => observer.fired("small_file_unwritable"),
             _ => {}
@@ -295,9 +297,9 @@ impl Here {
                 world.started(*number, agent.clone());
                 let ready = async {
                     if agent.node().monitor().ready().await.is_ok() {
-                        let range = agent.node().partition().range();
-                        world.event(format!("node {number} is ready, with offsets {}..{}", range.0, range.1));
-                        world.restarted(*number, range);
+                        let records = agent.node().monitor().status().kept_records;
+                        world.event(format!("node {number} is ready, with {records} records"));
+                        world.restarted(*number, &agent);
                         world.look();
                         world.says(*number, None, self.plan.config.heartbeat_ms);
                         say(Signal::Ready);

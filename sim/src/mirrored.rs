@@ -1,12 +1,11 @@
 //! A run with two clusters, of which one is mirrored into the other. Faults hit both clusters and the mirror; at the
 //! end both logs are compared.
 
-use crate::checks::mirror::{self, Logs};
 use crate::plan::{Mirroring, Plan};
 use crate::run::{CONVERGE, Report, Site, outcome};
 use crate::workload::mirror::MirrorMachine;
 use crate::world::{World, now_ns};
-use futures_util::future::{join, join3};
+use futures_util::future::join3;
 
 /// `world` belongs to the source, `there` to the destination.
 pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World) -> u64 {
@@ -18,8 +17,13 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     if whole && whole_there {
         source.finish().await;
         if !world.complained() && machine.catches_up(CONVERGE).await {
+            if madsim::time::timeout(CONVERGE, machine.compare(&there)).await.is_err() {
+                world.complain("liveness", "after heal both logs could not be read to their ends in time");
+            }
             destination.finish().await;
-            compare(&machine, &world).await;
+            if let Some(restored) = source.restored.take() {
+                machine.behind(&restored.plan, CONVERGE).await;
+            }
         }
     }
     machine.end();
@@ -27,22 +31,6 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     source.end().await;
     destination.end().await;
     now_ns()
-}
-
-async fn compare(machine: &MirrorMachine, world: &World) {
-    let reading = join(machine.source_id(), machine.read_both());
-    let Ok((source_id, (source, destination))) = madsim::time::timeout(CONVERGE, reading).await else {
-        return world.complain("liveness", "after heal both logs could not be read to their ends in time");
-    };
-    let (trimmed_to, (_, source_end)) = {
-        let history = &world.lock().history;
-        (history.trimmed_to(), history.last_range)
-    };
-    let copies = destination.iter().filter(|record| !record.origins.is_empty()).count();
-    *world.lock().fired.entry("mirrored".to_owned()).or_default() += copies as u64;
-    if let Err(violation) = mirror::check(&Logs { source_id, source, source_end, trimmed_to, destination }) {
-        world.complain(violation.check, violation.what);
-    }
 }
 
 /// Adds the destination's results to the report.

@@ -70,7 +70,7 @@ mod tests {
         let forget = |file: &mut FileDescriptorProto| {
             for message in &mut file.message_type {
                 let of = message.name().to_owned();
-                let is_gone = |name: &str| matches!((&*of, name), ("Record", "origins") | ("Header", "value"));
+                let is_gone = |name: &str| matches!((&*of, name), ("Record", "partition") | ("Header", "value"));
                 message.field.retain(|field| !is_gone(field.name()));
             }
         };
@@ -83,15 +83,15 @@ mod tests {
         let consumed = older().get_message_by_name("log.v1.ConsumeResponse").unwrap();
         let header = |value: &'static [u8]| Header { name: "k".into(), value: value.into() };
         let record =
-            |headers, origins| Record { value: "v".into(), offset: 300, headers, origins, ..Record::default() };
-        let said = |headers: Vec<Header>, origins| ConsumeResponse {
-            record: Some(record(headers.clone(), origins)),
-            records: vec![record(headers, Vec::new())],
-            batches: Vec::new(),
+            |headers, partition| Record { value: "v".into(), offset: 300, headers, partition, ..Record::default() };
+        let said = |headers: Vec<Header>, partition| ConsumeResponse {
+            record: Some(record(headers.clone(), partition)),
+            records: vec![record(headers, 0)],
+            ..ConsumeResponse::default()
         };
-        let whole = said(vec![header(b"w"), header(b"x")], vec![Default::default()]);
+        let whole = said(vec![header(b"w"), header(b"x")], 2);
         let left = known(&consumed, &whole.encode_to_vec()).unwrap().unwrap();
-        assert_eq!(ConsumeResponse::decode(&left[..]).unwrap(), said(vec![header(b""), header(b"")], Vec::new()));
+        assert_eq!(ConsumeResponse::decode(&left[..]).unwrap(), said(vec![header(b""), header(b"")], 0));
         assert_eq!(known(&consumed, &left), Ok(None));
         assert!(known(&consumed, &whole.encode_to_vec()[..20]).is_err());
     }
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn the_last_release_is_asked_by_the_paths_of_today() {
         let last = Released::last();
-        for path in ["/log.v1.Log/Produce", "/log.v1.AdminService/Describe", "/raft.v1.RaftService/Append"] {
+        for path in ["/log.v1.Log/Produce", "/log.v1.AdminService/Trim", "/raft.v1.RaftService/Append"] {
             assert!(last.method(path).is_some(), "{path}");
         }
         assert!(last.method("/log.v1.Log/Sing").is_none() && last.method("Produce").is_none());

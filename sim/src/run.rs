@@ -4,6 +4,7 @@
 use crate::access;
 use crate::checks;
 use crate::checks::gossip::{self, Nonces, Views};
+use crate::histories::Place;
 use crate::history::{Copied, Outcome, Replica, Violation};
 use crate::links::configure;
 use crate::mirrored;
@@ -11,12 +12,15 @@ use crate::plan::{Buggified, Fault, Plan};
 use crate::supervisor::{Rotten, Supervisor};
 use crate::timeline::{self, Recording, Timeline};
 use crate::trace::{Trace, concerned};
-use crate::world::{Inner, World, now_ns};
+use crate::workload::restored::RestoredCluster;
+use crate::world::{Inner, World, now_ns, partition};
 use crate::{talk, versions, workload};
+use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
+use seedlog_agent::Agent;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -96,10 +100,9 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     configure(&plan.network, &mut config.net);
     let runtime = Runtime::with_seed_and_config(plan.seed, config);
     let there = plan.mirror.as_ref().map(|mirroring| {
-        let Plan { nodes, site, .. } = *mirroring.destination;
-        World::new(Trace::new(LAST_EVENTS, options.echo).named("destination: "), nodes, site, None)
+        World::new(Trace::new(LAST_EVENTS, options.echo).named("destination: "), &mirroring.destination)
     });
-    let world = World::new(Trace::new(LAST_EVENTS, options.echo), plan.nodes, plan.site, there.clone());
+    let world = World::new(Trace::new(LAST_EVENTS, options.echo), plan);
     world.lock().expected = plan.expect.iter().cloned().collect();
     see_nonces(&world);
     seedlog_runtime::sim::set_identities(access::identity);
@@ -145,7 +148,7 @@ fn see_nonces(world: &World) {
 
 /// Checks one cluster's history and builds its report.
 pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option<Timeline>) {
-    let mut violations = checks::check(&world.lock().history);
+    let mut violations = checks::check(&mut world.lock().history);
     if let (Some(next), true) = (world.lock().expected.front(), violations.is_empty()) {
         let what = format!(
             "{next:?} did not happen, which is the next of the {} events that the scenario expects",
@@ -159,7 +162,7 @@ pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option
 }
 
 fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: u64) -> Report {
-    let acked_records = inner.history.acked().map(|(_, produce)| produce.values.len() as u64).sum();
+    let acked_records = inner.history.acked_records();
     let unknown = |produce: &&crate::history::Produce| produce.outcome == Outcome::Unknown;
     let last_events = violations.first().map(|first| {
         let concerned = concerned(&first.what, |node_id| inner.node_of(node_id));
@@ -178,8 +181,8 @@ fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: 
         simulated_ns,
         fired,
         acked_records,
-        unknown_produces: inner.history.produces.iter().filter(unknown).count() as u64,
-        read_records: inner.history.seen.len() as u64,
+        unknown_produces: inner.history.produces().filter(unknown).count() as u64,
+        read_records: inner.history.partitions.values().map(|history| history.seen.len() as u64).sum(),
         last_events: last_events.unwrap_or_default(),
         violations: violations.into_iter().map(Found::from).collect(),
     }
@@ -220,6 +223,8 @@ pub struct Site {
     clients: workload::Clients,
     supervisor: Supervisor,
     working: workload::Working,
+    /// Runs from [`Site::finish`] on, if the plan has backups.
+    pub restored: Option<RestoredCluster>,
 }
 
 impl Site {
@@ -243,7 +248,7 @@ impl Site {
         } else if plan.workload.retention_ms_mean > 0 {
             drop(madsim::task::spawn(watch_the_start(world.clone())));
         }
-        Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working }
+        Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
     }
 
     /// Runs the trouble, the heal, the peace and perhaps the last power loss. Returns whether every node serves at the
@@ -273,26 +278,38 @@ impl Site {
 
     /// Waits for the clients' last answers, and then reads everything.
     pub async fn finish(&mut self) {
-        let Site { plan, world, clients, supervisor, working } = self;
+        let Site { plan, world, clients, supervisor, working, restored } = self;
         // From now on, no forgotten call changes the log.
         seedlog_runtime::sim::set_late_calls(0.0);
-        let finish = async {
+        let began = madsim::time::Instant::now();
+        let stop = async {
             working.produced().await;
             clients.free_the_log(plan, world).await;
             clients.raise_the_level(plan, world).await;
+        };
+        if madsim::time::timeout(CONVERGE, stop).await.is_err() {
+            return world.complain("liveness", "after heal the clients did not get their last answers in time");
+        }
+        let left = CONVERGE.saturating_sub(began.elapsed());
+        match madsim::time::timeout(CONVERGE, clients.restore_cluster(plan, world)).await {
+            Ok(cluster) => *restored = cluster,
+            Err(_) => return world.complain("backup", "a cluster from the backup did not serve in time"),
+        }
+        let finish = async {
             settle(plan, world, clients).await;
             clients.read_all(plan, world).await;
             copy_replicas(world, supervisor).await;
             clients.restore_backup(plan, world).await;
         };
-        if madsim::time::timeout(CONVERGE, finish).await.is_err() {
+        if madsim::time::timeout(left, finish).await.is_err() {
             world.complain("liveness", "after heal the log could not be read to its end in time");
         }
     }
 
     pub async fn end(self) {
-        let Site { plan, world, clients, mut supervisor, working } = self;
+        let Site { plan, world, clients, mut supervisor, working, restored } = self;
         working.end();
+        drop(restored);
         if plan.nodes > 1 && !world.complained() {
             see_each_other(&world).await;
             NetSim::current().update_config(|net| configure(&plan.network, net));
@@ -368,36 +385,48 @@ async fn see_each_other(world: &World) {
 
 /// Reads each node's log from its own disk, once the node has caught up.
 async fn copy_replicas(world: &World, supervisor: &Supervisor) {
-    let next_offset = world.lock().history.last_range.1;
     for machine in supervisor.machines() {
         let (number, node) = (machine.number, Handle::current().get_node(machine.id));
         let (Some(node), Some(agent)) = (node, world.agent(number)) else {
             return world.complain("liveness", format!("node {number} is down although no fault is left"));
         };
         // Runs on the node's machine, whose disk takes the time.
+        let there = world.clone();
         let copied = node.spawn(async move {
-            let node = agent.node();
-            if let Some(last) = next_offset.checked_sub(1) {
-                node.partition().wait_for(last).await;
-            }
-            let (first_offset, next_offset) = node.partition().range();
-            let mut records: Vec<Copied> = Vec::new();
-            while first_offset + (records.len() as u64) < next_offset {
-                let from = first_offset + records.len() as u64;
-                let read = node.partition().read(from, 256, 1 << 20).await.map_err(|error| error.to_string())?;
-                for record in seedlog_log::values(&read, from) {
-                    records.push(Copied::new(record));
-                }
-            }
-            Ok::<_, String>(Replica { owner: format!("node {number}"), first_offset, records })
+            try_join_all(there.living().into_iter().map(|place| copy_replica(&there, number, &agent, place))).await?;
+            let topics = agent.node().monitor().topics();
+            let list = topics.iter().map(|topic| (topic.name.to_string(), topic.id, topic.partitions.len()));
+            there.lock().history.lists.push((format!("node {number}"), list.collect()));
+            Ok::<_, String>(())
         });
-        match copied.await.expect("a node that was not killed") {
-            Ok(replica) => world.lock().history.replicas.push(replica),
-            Err(error) => {
-                return world.complain("one truth", format!("node {number} cannot read its own log: {error}"));
-            }
+        if let Err(error) = copied.await.expect("a node that was not killed") {
+            return world.complain("one truth", format!("node {number} cannot read its own log: {error}"));
         }
     }
+}
+
+async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -> Result<(), String> {
+    let partition = loop {
+        match partition(agent, place) {
+            Some(partition) => break partition,
+            None => madsim::time::sleep(LOOK_EVERY).await,
+        }
+    };
+    let (_, end) = world.lock().history[place].last_range;
+    if let Some(last) = end.checked_sub(1) {
+        partition.wait_for(last).await;
+    }
+    let (first_offset, next_offset) = partition.range();
+    let mut records: Vec<Copied> = Vec::new();
+    while first_offset + (records.len() as u64) < next_offset {
+        let from = first_offset + records.len() as u64;
+        let read = partition.read(from, 256, 1 << 20).await.map_err(|error| format!("{place}: {error}"))?;
+        for record in seedlog_log::values(&read, from) {
+            records.push(Copied::new(record));
+        }
+    }
+    world.lock().history[place].replicas.push(Replica { owner: format!("node {number}"), first_offset, records });
+    Ok(())
 }
 
 /// Observes the nodes until the run ends.
@@ -419,15 +448,15 @@ async fn watch_the_start(world: World) {
 /// While no other client produces, a single record must be acknowledged, and it must wake every tail.
 async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
     const SILENCE: Duration = Duration::from_secs(1);
+    clients.produce_elsewhere(plan, world).await;
     madsim::time::sleep(SILENCE).await;
     let called = now_ns();
-    let woken = clients.produce_alone(plan, world).await;
+    let (alone, woken) = clients.produce_alone(plan, world).await;
     // If the network loses messages, each of these steps may take long.
     if plan.network.loss_per_mille > 0 {
         return;
     }
-    let alone = world.lock().history.produces.last().map(|produce| produce.outcome.clone());
-    let Some(Outcome::Acked { first_offset, at_ns }) = alone else {
+    let Outcome::Acked { at_ns, .. } = alone else {
         return world.complain("liveness", format!("after heal, a single record was not acknowledged: {alone:?}"));
     };
     if at_ns - called > SILENCE.as_nanos() as u64 {
@@ -440,11 +469,14 @@ async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
         world.complain("liveness", "the next record did not end a wait at the end of the log");
     }
     madsim::time::sleep(2 * SILENCE).await;
-    let asleep = world.lock().tails.iter().find_map(|(consumer, (next, last_ns))| {
-        let idle = now_ns() - last_ns > SILENCE.as_nanos() as u64;
-        (idle && *next <= first_offset)
-            .then(|| format!("consumer {consumer} waits for offset {next}, although the log has offset {first_offset}"))
-    });
+    let asleep = {
+        let Inner { tails, history, .. } = &*world.lock();
+        tails.iter().find_map(|((consumer, place), (next, last_ns))| {
+            let (idle, end) = (now_ns() - last_ns > SILENCE.as_nanos() as u64, history[*place].acked_next_offset());
+            (idle && *next < end && history.is_living(*place))
+                .then(|| format!("consumer {consumer} waits for offset {next}, although {place} ends at {end}"))
+        })
+    };
     if let Some(what) = asleep {
         world.complain("liveness", format!("a tail was not woken: {what}"));
     }

@@ -97,12 +97,9 @@ fn words(body: &dyn Any) -> String {
         m: raft::ChangeRequest => format!("{:?}", m.change),
         m: raft::ChangeResponse => m.failure.as_ref().map_or("done".to_owned(), |failure| failure.reason.clone()),
         m: raft::RoomResponse => format!("{} bytes", m.bytes),
-        m: api::ProduceRequest => {
-            let sequence = if m.producer_id.is_empty() { String::new() } else { format!(", sequence {} of {}", m.sequence, m.producer_id) };
-            format!("{} records{sequence}", m.records.len())
-        },
+        m: api::ProduceRequest => format!("{} bytes to {}/{}", m.batch.len(), m.topic, m.partition()),
         m: api::ProduceResponse => format!("offset {}{}", m.offset, if m.repeated { ", again" } else { "" }),
-        m: api::ConsumeRequest => format!("from offset {}", m.offset),
+        m: api::ConsumeRequest => format!("from offset {} of {}/{}", m.offset, m.topic, m.partition()),
         m: api::ConsumeResponse => {
             let last = m.records.last().or(m.record.as_ref());
             last.map_or(String::new(), |last| format!("{} records up to offset {}", m.records.len().max(1), last.offset))

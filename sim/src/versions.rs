@@ -108,8 +108,11 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
     }
     one_of! {
         api: ProduceRequest ProduceResponse ConsumeRequest ConsumeResponse GetServersRequest GetServersResponse
-            TrimRequest TrimResponse SetRetentionRequest SetRetentionResponse FenceRequest FenceResponse
-            DescribeRequest DescribeResponse RaiseFeatureLevelRequest RaiseFeatureLevelResponse RemoveServerRequest RemoveServerResponse ReplaceServerRequest
+            TrimRequest TrimResponse RegisterProducerRequest RegisterProducerResponse CreateTopicRequest
+            CreateTopicResponse ListTopicsRequest ListTopicsResponse DescribeTopicRequest DescribeTopicResponse
+            SetTopicRequest SetTopicResponse DeleteTopicRequest DeleteTopicResponse ContinueAtRequest ContinueAtResponse
+            RaiseFeatureLevelRequest RaiseFeatureLevelResponse
+            RemoveServerRequest RemoveServerResponse ReplaceServerRequest
             ReplaceServerResponse TransferLeaderRequest TransferLeaderResponse ScrubRequest ScrubResponse
             BackupRequest BackupResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse

@@ -8,13 +8,14 @@ use crate::checks::stalled_disk::StalledDisk;
 use crate::checks::steps::Steps;
 use crate::event::Subject;
 use crate::health::Health;
-use crate::history::{Complaint, History, Produce, Restarted};
+use crate::histories::{CallId, Histories, Place};
+use crate::history::{Produce, Restarted, Violation};
+use crate::plan::Plan;
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
-use crate::workload;
 use seedlog_agent::Agent;
 use seedlog_log::{EntryId, FeatureLevel};
-use seedlog_raft::{Observation, Role, Unready};
+use seedlog_raft::{Observation, Partition, Role, Unready};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -24,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 pub struct World(Arc<Mutex<Inner>>);
 
 pub struct Inner {
-    pub history: History,
+    pub history: Histories,
     pub trace: Trace,
     /// Messages and conditions for the timeline, if it was asked for.
     pub recording: Option<Recording>,
@@ -36,8 +37,8 @@ pub struct Inner {
     agents: BTreeMap<u32, Arc<Agent>>,
     /// Clients stop producing when this is set.
     pub stopping: bool,
-    /// By consumer: its next offset, and when it last got a record.
-    pub tails: BTreeMap<u32, (u64, u64)>,
+    /// By consumer and partition: its next offset, and when it last got a record.
+    pub tails: BTreeMap<(u32, Place), (u64, u64)>,
     /// The numbers of the nodes that are of the last release; with `to_next_version`, of the nodes of today.
     pub previous: BTreeSet<u32>,
     /// The other nodes are of the next version, and not of today.
@@ -48,8 +49,10 @@ pub struct Inner {
     wrong_clocks: BTreeSet<u32>,
     nodes: u32,
     site: u32,
-    /// The world of the second cluster, if the log is mirrored.
-    destination: Option<World>,
+    /// The topic and the number of the partition in which most clients work.
+    busy: (&'static str, u32),
+    /// Whether more producers may register than the log remembers.
+    pub forgets_producers: bool,
     /// Which nodes and links are undisturbed.
     pub health: Health,
     peace: Peace,
@@ -64,16 +67,38 @@ pub struct Inner {
     said: BTreeMap<u32, Option<Unready>>,
     /// By term: what was acknowledged and trimmed before its leader was elected. Every node that follows this leader
     /// must have at least that.
-    floors: BTreeMap<u64, Floor>,
-    looked: Floor,
+    floors: BTreeMap<u64, Floors>,
+    looked: Floors,
     /// The highest offset that a crashed node had applied. Messages from before the crash may still arrive.
-    applied_before: u64,
+    applied_before: BTreeMap<Place, u64>,
 }
+
+type Floors = BTreeMap<Place, Floor>;
 
 #[derive(Clone, Copy, Default)]
 struct Floor {
     acked_next_offset: u64,
     trims_done: u64,
+    is_deleted: bool,
+}
+
+/// What the answers so far have confirmed.
+fn floors_of(histories: &Histories) -> Floors {
+    let floors = histories.partitions.iter().map(|(place, history)| {
+        let is_deleted = histories.deleted_ns(place.topic_id).is_some();
+        (*place, Floor { acked_next_offset: history.acked_next_offset(), trims_done: history.trims_done, is_deleted })
+    });
+    floors.collect()
+}
+
+/// The partition, if the node has it now.
+pub fn partition(agent: &Agent, place: Place) -> Option<Partition> {
+    agent.node().topics().local(place.topic).filter(|topic| topic.id() == place.topic_id)?.partition(place.partition)
+}
+
+/// The first and the next offset of the partition on the node. Both are 0 if the node does not have it.
+pub fn range(agent: &Agent, place: Place) -> (u64, u64) {
+    partition(agent, place).map_or((0, 0), |partition| partition.range())
 }
 
 /// Simulated nanoseconds since the start of the world.
@@ -131,9 +156,14 @@ impl Inner {
 }
 
 impl World {
-    /// Creates the world of one cluster. `destination` is the world of the cluster that it is mirrored into.
-    pub fn new(trace: Trace, nodes: u32, site: u32, destination: Option<World>) -> World {
-        let history = History::default();
+    /// Creates the world of one cluster.
+    pub fn new(trace: Trace, plan: &Plan) -> World {
+        let Plan { nodes, site, .. } = *plan;
+        let mut history = Histories::default();
+        // In a destination, this topic belongs to the mirror.
+        if site == 0 {
+            history.created(Place::DEFAULT.topic, Place::DEFAULT.topic_id, 1);
+        }
         let inner = Inner {
             history,
             trace,
@@ -149,7 +179,8 @@ impl World {
             wrong_clocks: BTreeSet::new(),
             nodes,
             site,
-            destination,
+            busy: plan.busy(),
+            forgets_producers: plan.config.producers_max < 1_000,
             health: Health::default(),
             peace: Peace::default(),
             served: Served::default(),
@@ -160,22 +191,17 @@ impl World {
             in_flight_bytes_max: usize::MAX,
             said: BTreeMap::new(),
             floors: BTreeMap::new(),
-            looked: Floor::default(),
-            applied_before: 0,
+            looked: Floors::new(),
+            applied_before: BTreeMap::new(),
         };
         World(Arc::new(Mutex::new(inner)))
     }
 
     /// The world of real processes, which this process cannot observe.
     #[cfg(not(madsim))]
-    pub fn of_processes(trace: Trace, nodes: u32) -> World {
-        let world = World::new(trace, nodes, 0, None);
-        {
-            let mut inner = world.lock();
-            inner.history.began_ms = seedlog_runtime::clock::wall_ms() as i64 - (now_ns() / 1_000_000) as i64;
-            // So no client has read past it.
-            inner.applied_before = u64::MAX;
-        }
+    pub fn of_processes(trace: Trace, plan: &Plan) -> World {
+        let world = World::new(trace, plan);
+        world.lock().history.began_ms = seedlog_runtime::clock::wall_ms() as i64 - (now_ns() / 1_000_000) as i64;
         world
     }
 
@@ -196,7 +222,7 @@ impl World {
     pub fn complain(&self, check: &'static str, what: impl Into<String>) {
         let (what, at_ns) = (what.into(), now_ns());
         self.event(format!("complaint for {check}: {what}"));
-        self.lock().history.complaints.push(Complaint { check, what, at_ns });
+        self.lock().history.complaints.push(Violation { check, what, at_ns: Some(at_ns) });
     }
 
     /// Whether a check has already failed. The run may then end early.
@@ -208,21 +234,22 @@ impl World {
         self.lock().site
     }
 
-    /// Notes a produce call that is about to be sent, and returns its number. From now on, its records may also appear
-    /// in the destination.
-    pub fn calls(&self, produce: Produce) -> usize {
-        let mut inner = self.lock();
-        if let Some(destination) = &inner.destination {
-            let mirrored = |value: &Vec<u8>| Produce {
-                client: workload::MIRROR,
-                values: vec![value.clone()],
-                called_ns: produce.called_ns,
-                ..Produce::default()
-            };
-            destination.lock().history.produces.extend(produce.values.iter().map(mirrored));
-        }
-        inner.history.produces.push(produce);
-        inner.history.produces.len() - 1
+    /// Notes a produce call that is about to be sent.
+    pub fn calls(&self, place: Place, produce: Produce) -> CallId {
+        let produces = &mut self.lock().history[place].produces;
+        produces.push(produce);
+        CallId { place, number: produces.len() - 1 }
+    }
+
+    /// The partition in which most clients work, if it certainly exists now.
+    pub fn busy(&self) -> Option<Place> {
+        let inner = self.lock();
+        inner.history.find(inner.busy)
+    }
+
+    /// The partitions that certainly exist now.
+    pub fn living(&self) -> Vec<Place> {
+        self.lock().history.living()
     }
 
     pub fn stopping(&self) -> bool {
@@ -251,10 +278,15 @@ impl World {
     }
 
     /// The highest offset that any node has ever applied. No client may have read past it.
-    pub fn applied_end(&self) -> u64 {
+    pub fn applied_end(&self, place: Place) -> u64 {
         let inner = self.lock();
-        let now = inner.agents.values().map(|agent| agent.node().partition().range().1);
-        now.max().unwrap_or(0).max(inner.applied_before)
+        let is_deleting = inner.history.topics.get(&place.topic_id).is_some_and(|topic| topic.deleting_ns.is_some());
+        // Neither real processes nor deleted partitions can be observed.
+        if cfg!(not(madsim)) || is_deleting {
+            return u64::MAX;
+        }
+        let now = inner.agents.values().map(|agent| range(agent, place).1);
+        now.chain(inner.applied_before.get(&place).copied()).max().unwrap_or(0)
     }
 
     /// The node id of the machine's disk, also while the machine is down.
@@ -309,23 +341,31 @@ impl World {
         inner.history.clocks_mislead |= !(all_vote && others_are_right);
     }
 
-    /// Notes where the log starts now.
+    /// Notes where each partition starts now.
     pub fn look_at_the_start(&self) {
-        let first = self.agents().iter().map(|(_, agent)| agent.node().partition().range().0).max();
-        self.lock().history.starts_at(first.unwrap_or(0), now_ns());
+        let Inner { agents, history, .. } = &mut *self.lock();
+        for place in history.living() {
+            let first = agents.values().map(|agent| range(agent, place).0).max();
+            history[place].starts_at(first.unwrap_or(0), now_ns());
+        }
     }
 
     /// Where the log starts now, according to the node that has trimmed the most.
     #[cfg(madsim)]
-    pub fn starts_at(&self) -> u64 {
+    pub fn starts_at(&self, place: Place) -> u64 {
         self.look_at_the_start();
-        self.lock().history.starts.last().map_or(0, |start| start.first_offset)
+        let histories = &self.lock().history;
+        // The deletion may have come before a look at the last trim.
+        if !histories.is_living(place) {
+            return histories[place].trimmed_to();
+        }
+        histories[place].starts.last().map_or(0, |start| start.first_offset)
     }
 
     /// The highest offset at which the log may start now.
     #[cfg(not(madsim))]
-    pub fn starts_at(&self) -> u64 {
-        self.lock().history.trimmed_to()
+    pub fn starts_at(&self, place: Place) -> u64 {
+        self.lock().history[place].trimmed_to()
     }
 
     /// Observes all running nodes and runs the checks on them.
@@ -354,9 +394,9 @@ impl World {
         let seen = raft.see(&nodes);
         if raft.term() > term {
             // The leader was elected since the last look.
-            floors.insert(raft.term(), *looked);
+            floors.insert(raft.term(), looked.clone());
         }
-        *looked = Floor { acked_next_offset: history.acked_next_offset(), trims_done: history.trims_done };
+        *looked = floors_of(history);
         for (rare, node_id) in raft.take_rare() {
             let number = inner.node_of(node_id);
             inner.count_on(rare, number);
@@ -423,7 +463,8 @@ impl World {
     #[cfg(madsim)]
     pub fn crashing(&self, number: u32) {
         self.look();
-        let applied = self.applied_end();
+        let places: Vec<Place> = self.lock().history.partitions.keys().copied().collect();
+        let applied = places.into_iter().map(|place| (place, self.applied_end(place))).collect();
         let mut inner = self.lock();
         inner.applied_before = applied;
         inner.said.remove(&number);
@@ -433,22 +474,27 @@ impl World {
         }
     }
 
-    /// The node serves again; `range` is what it has at this moment.
-    pub fn restarted(&self, number: u32, (first_offset, next_offset): (u64, u64)) {
-        let term = self.agent(number).map_or(0, |agent| agent.node().monitor().status().term);
-        let mut inner = self.lock();
-        let floor = if inner.nodes == 1 {
-            let History { trims_done, .. } = inner.history;
-            Floor { acked_next_offset: inner.history.acked_next_offset(), trims_done }
+    /// The node serves again. Notes what it has of each partition at this moment.
+    pub fn restarted(&self, node: u32, agent: &Agent) {
+        let (term, at_ns) = (agent.node().monitor().status().term, now_ns());
+        let Inner { nodes, floors, history, .. } = &mut *self.lock();
+        let floors = if *nodes == 1 {
+            floors_of(history)
         } else {
-            inner.floors.range(..=term).next_back().map_or(Floor::default(), |(_, floor)| *floor)
+            floors.range(..=term).next_back().map(|(_, floors)| floors.clone()).unwrap_or_default()
         };
-        let Floor { acked_next_offset, trims_done } = floor;
-        let tried_records = inner.history.tried_records();
-        let at_ns = now_ns();
-        let restarted =
-            Restarted { node: number, at_ns, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
-        inner.history.restarts.push(restarted);
+        for place in history.living() {
+            let Floor { acked_next_offset, trims_done, .. } = floors.get(&place).copied().unwrap_or_default();
+            let ((first_offset, next_offset), tried_records) = (range(agent, place), history.tried_records(place));
+            let restarted =
+                Restarted { node, at_ns, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
+            history[place].restarts.push(restarted);
+        }
+        for (place, _) in floors.iter().filter(|(place, floor)| floor.is_deleted && partition(agent, **place).is_some())
+        {
+            let what = format!("after a restart, node {node} has the deleted partition {place}");
+            history.complaints.push(Violation { check: "topics", what, at_ns: Some(at_ns) });
+        }
     }
 }
 

@@ -29,7 +29,7 @@ def metrics(pod: str) -> str:
 def expect_records(count: int) -> None:
     for pod in names(count):
         # The command may read from another node, so the metric shows what this node has.
-        until(f"{pod} has the whole log", lambda: f"seedlog_next_offset {len(records)}" in metrics(pod).splitlines())
+        until(f"{pod} has the whole log", lambda: f"seedlog_kept_records {len(records)}" in metrics(pod).splitlines())
         until(f"{pod} reads each record once, in order", lambda: seedlog(pod, "consume").split() == records)
 
 

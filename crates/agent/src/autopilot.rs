@@ -307,8 +307,8 @@ mod tests {
             cluster_id: 7,
             joining: true,
             version: String::new(),
-            level: 2,
-            cluster_level: 2,
+            level: FeatureLevel::FIRST.0,
+            cluster_level: FeatureLevel::FIRST.0,
         }
     }
 
@@ -330,8 +330,8 @@ mod tests {
             last_index: Some(100),
             committed_index: Some(100),
             applied_index: Some(100),
-            first_offset: 0,
-            next_offset: 0,
+            kept_records: 0,
+            appended_records: 0,
             level: FeatureLevel::FIRST,
             members: members.collect(),
             halfway_to: None,
@@ -356,15 +356,16 @@ mod tests {
     async fn the_leader_notes_the_level_of_each_member_and_adds_no_node_that_is_too_old() {
         let now = clock::now();
         let (mut status, mut seen) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
-        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: FeatureLevel(3) });
-        seen.others.get_mut(&2).unwrap().member.level = 3;
+        let newer = FeatureLevel(FeatureLevel::FIRST.0 + 1);
+        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: newer });
+        seen.others.get_mut(&2).unwrap().member.level = newer.0;
         assert_eq!(decide(&status, &seen, now, HOUR), noted(2));
-        status.members[1].level = FeatureLevel(3);
-        seen.me.level = 3;
+        status.members[1].level = newer;
+        seen.me.level = newer.0;
         assert_eq!(decide(&status, &seen, now, HOUR), noted(1));
-        status.members[0].level = FeatureLevel(3);
+        status.members[0].level = newer;
         assert_eq!(decide(&status, &seen, now, HOUR), Some(Change::AddLearner(member(3))));
-        status.level = FeatureLevel(3);
+        status.level = newer;
         assert_eq!(decide(&status, &seen, now, HOUR), None);
     }
 

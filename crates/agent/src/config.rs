@@ -59,6 +59,8 @@ pub struct Config {
     pub dead_server_grace: Duration,
     /// Whether the node leaves the cluster when it stops.
     pub leave_on_stop: bool,
+    /// Whether a first write through this node creates its topic.
+    pub auto_create_topics: bool,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
@@ -109,6 +111,7 @@ impl Config {
             join: Vec::new(),
             dead_server_grace: Duration::from_secs(24 * 3600),
             leave_on_stop: false,
+            auto_create_topics: true,
             level: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
             limits: Limits::default(),
@@ -213,7 +216,8 @@ impl Config {
         let within = |name, value, min, max| {
             if (min..=max).contains(&value) { Ok(()) } else { Err(BadConfig::Number { name, value, min, max }) }
         };
-        within("segment_bytes_max", self.log.segment_bytes_max, 4 << 10, 1 << 40)?;
+        // The index has 32 bits for a position in a segment.
+        within("segment_bytes_max", self.log.segment_bytes_max, 4 << 10, 4 << 30)?;
         within("index_rows_max", self.log.index_rows_max.into(), 1, 1 << 24)?;
         within("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
         let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
@@ -291,7 +295,7 @@ mod tests {
             ),
             (Config { node_name: String::new(), ..config() }, "node_name is \"\", it must have 1 to 255 characters"),
             (Config { node_name: "a\nb".into(), ..config() }, "node_name is \"a\\nb\""),
-            (Config { log: small, ..config() }, "segment_bytes_max is 100, it must be from 4096 to 1099511627776"),
+            (Config { log: small, ..config() }, "segment_bytes_max is 100, it must be from 4096 to 4294967296"),
             (Config { limits, ..config() }, "in_flight_max is 0, it must be from 1 to 65536"),
             (
                 Config { in_flight_bytes_max: 1 << 20, ..config() },

@@ -26,11 +26,25 @@ pub enum ApiError {
     /// A request that cannot be decoded or makes no sense.
     #[error("{what}")]
     Malformed { what: String },
-    #[error("there is no log {name:?}")]
-    UnknownLog { name: String },
-    /// A field of the API that has no effect yet. The request gets an error instead of being ignored.
-    #[error("{field} is not supported yet")]
-    Unsupported { field: String },
+    /// `similar` is the name of a topic that the caller may use.
+    #[error("there is no topic {name:?}{}", similar.as_ref().map_or(String::new(), |it| format!("; did you mean {it:?}?")))]
+    UnknownTopic { name: String, similar: Option<String> },
+    /// The topic that the caller used before is gone. Another topic may have its name.
+    #[error("the topic {name:?} was deleted")]
+    TopicDeleted { name: String },
+    #[error("the topic {name:?} exists already")]
+    TopicExists { name: String },
+    #[error("the topic {name:?} has no partition {partition}: its last partition is {}", partitions.saturating_sub(1))]
+    UnknownPartition { name: String, partition: u32, partitions: u32 },
+    #[error("the topic {name:?} has {partitions} partitions: name one of them")]
+    PartitionRequired { name: String, partitions: u32 },
+    /// The log refused to create, change or delete a topic. `what` names the value and the limit.
+    #[error("{what}")]
+    TopicRefused { what: String },
+    #[error("only a mirror writes the topic {name:?}; `seedlog topic set {name} --writable` ends this")]
+    Mirrored { name: String },
+    #[error("the topic {name:?} is writable, so no mirror may write it")]
+    NotMirrored { name: String },
     #[error("expected offset {expected}, the next offset is {next}")]
     ExpectedOffset { expected: u64, next: u64 },
     #[error("{}", fenced(*given, *current))]
@@ -39,13 +53,11 @@ pub enum ApiError {
     SequenceTooOld { sequence: u64, expected: u64 },
     #[error("sequence {sequence} leaves a gap: sequence {expected} is next")]
     SequenceGap { sequence: u64, expected: u64 },
-    /// The log does not know the producer, and may have the records from before it forgot the producer. Nothing was
-    /// appended now. `log_end` is the offset that the first record would have got.
-    #[error(
-        "the log may have forgotten this producer and may have these records: it has forgotten producers that wrote \
-         before offset {forgotten_end}, and known_end is {known_end}"
-    )]
-    ProducerForgotten { known_end: u64, forgotten_end: u64, log_end: u64 },
+    #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
+    EpochTooOld { epoch: u64, current: u64 },
+    /// Nothing was appended now. The log may have the records from an earlier try.
+    #[error("the log does not know the producer {id}: it was idle for too long, or this cluster did not register it")]
+    ProducerForgotten { id: u64 },
     /// Nothing was written.
     #[error("no leader at the moment, try again")]
     NoLeader,
@@ -102,14 +114,14 @@ pub enum ApiError {
 
 fn fenced(given: Option<u64>, current: u64) -> String {
     match given {
-        Some(given) => format!("fencing token {given} is too old: the log's token is {current}"),
-        None => format!("a fencing token is required: the log's token is {current}"),
+        Some(given) => format!("fencing token {given} is too old: the topic's token is {current}"),
+        None => format!("a fencing token is required: the topic's token is {current}"),
     }
 }
 
 fn valid_offsets(first: u64, next: u64) -> String {
     match next.saturating_sub(first) {
-        0 => format!("the log is empty, the next offset is {next}"),
+        0 => format!("the partition is empty, the next offset is {next}"),
         1 => format!("the only valid offset is {first}"),
         _ => format!("valid offsets are {first}..{next}"),
     }
@@ -130,6 +142,9 @@ impl ApiError {
                 | Fenced { .. }
                 | ExpectedOffset { .. }
                 | ProducerForgotten { .. }
+                | EpochTooOld { .. }
+                | TopicDeleted { .. }
+                | Mirrored { .. }
         )
     }
 
@@ -141,8 +156,12 @@ impl ApiError {
                 Code::InvalidArgument
             }
             BadServerId { .. } => Code::InvalidArgument,
-            UnknownLog { .. } | UnknownServer { .. } => Code::NotFound,
-            Unsupported { .. } => Code::Unimplemented,
+            PartitionRequired { .. } => Code::InvalidArgument,
+            UnknownTopic { .. } | TopicDeleted { .. } | UnknownPartition { .. } | UnknownServer { .. } => {
+                Code::NotFound
+            }
+            TopicExists { .. } => Code::AlreadyExists,
+            TopicRefused { .. } | Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => Code::FailedPrecondition,
             ExpectedOffset { .. } => Code::Aborted,
             Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => Code::FailedPrecondition,
             ProducerForgotten { .. } | OtherCluster { .. } => Code::FailedPrecondition,
@@ -186,8 +205,30 @@ impl ApiError {
             EmptyRequest => ("EMPTY_REQUEST", vec![]),
             RecordAndRecords => ("RECORD_AND_RECORDS", vec![]),
             Malformed { what } => ("MALFORMED", vec![("what", what.clone())]),
-            UnknownLog { name } => ("UNKNOWN_LOG", vec![("name", name.clone())]),
-            Unsupported { field } => ("UNSUPPORTED", vec![("field", field.clone())]),
+            UnknownTopic { name, similar } => {
+                let similar = similar.clone().map(|similar| ("similar", similar));
+                ("UNKNOWN_TOPIC", similar.into_iter().chain([("name", name.clone())]).collect())
+            }
+            TopicDeleted { name } => ("TOPIC_DELETED", vec![("name", name.clone())]),
+            TopicExists { name } => ("TOPIC_EXISTS", vec![("name", name.clone())]),
+            UnknownPartition { name, partition, partitions } => (
+                "UNKNOWN_PARTITION",
+                vec![
+                    ("name", name.clone()),
+                    ("partition", partition.to_string()),
+                    ("partitions", partitions.to_string()),
+                ],
+            ),
+            PartitionRequired { name, partitions } => {
+                ("PARTITION_REQUIRED", vec![("name", name.clone()), ("partitions", partitions.to_string())])
+            }
+            TopicRefused { what } => ("TOPIC_REFUSED", vec![("what", what.clone())]),
+            Mirrored { name } => ("MIRRORED", vec![("name", name.clone())]),
+            NotMirrored { name } => ("NOT_MIRRORED", vec![("name", name.clone())]),
+            EpochTooOld { epoch, current } => {
+                ("EPOCH_TOO_OLD", vec![("epoch", epoch.to_string()), ("current", current.to_string())])
+            }
+            ProducerForgotten { id } => ("PRODUCER_FORGOTTEN", vec![("id", id.to_string())]),
             ExpectedOffset { expected, next } => {
                 ("EXPECTED_OFFSET", vec![("expected", expected.to_string()), ("next", next.to_string())])
             }
@@ -201,14 +242,6 @@ impl ApiError {
             SequenceGap { sequence, expected } => {
                 ("SEQUENCE_GAP", vec![("sequence", sequence.to_string()), ("expected", expected.to_string())])
             }
-            ProducerForgotten { known_end, forgotten_end, log_end } => (
-                "PRODUCER_FORGOTTEN",
-                vec![
-                    ("known_end", known_end.to_string()),
-                    ("forgotten_end", forgotten_end.to_string()),
-                    ("log_end", log_end.to_string()),
-                ],
-            ),
             OtherCluster { expected, found } => {
                 ("OTHER_CLUSTER", vec![("expected_cluster", expected.clone()), ("cluster", found.clone())])
             }
@@ -245,6 +278,7 @@ impl ApiError {
         }
         let text = |name: &str| info.metadata.get(name).cloned();
         let number = |name: &str| -> Option<u64> { info.metadata.get(name)?.parse().ok() };
+        let count = |name: &str| -> Option<u32> { info.metadata.get(name)?.parse().ok() };
         let size = |name: &str| -> Option<usize> { info.metadata.get(name)?.parse().ok() };
         Some(match info.reason.as_str() {
             "OFFSET_OUT_OF_RANGE" => {
@@ -255,17 +289,24 @@ impl ApiError {
             "EMPTY_REQUEST" => EmptyRequest,
             "RECORD_AND_RECORDS" => RecordAndRecords,
             "MALFORMED" => Malformed { what: text("what")? },
-            "UNKNOWN_LOG" => UnknownLog { name: text("name")? },
-            "UNSUPPORTED" => Unsupported { field: text("field")? },
+            "UNKNOWN_TOPIC" => UnknownTopic { name: text("name")?, similar: text("similar") },
+            "TOPIC_DELETED" => TopicDeleted { name: text("name")? },
+            "TOPIC_EXISTS" => TopicExists { name: text("name")? },
+            "UNKNOWN_PARTITION" => UnknownPartition {
+                name: text("name")?,
+                partition: count("partition")?,
+                partitions: count("partitions")?,
+            },
+            "PARTITION_REQUIRED" => PartitionRequired { name: text("name")?, partitions: count("partitions")? },
+            "TOPIC_REFUSED" => TopicRefused { what: text("what")? },
+            "MIRRORED" => Mirrored { name: text("name")? },
+            "NOT_MIRRORED" => NotMirrored { name: text("name")? },
+            "EPOCH_TOO_OLD" => EpochTooOld { epoch: number("epoch")?, current: number("current")? },
+            "PRODUCER_FORGOTTEN" => ProducerForgotten { id: number("id")? },
             "EXPECTED_OFFSET" => ExpectedOffset { expected: number("expected")?, next: number("next")? },
             "FENCED" => Fenced { given: number("given"), current: number("current")? },
             "SEQUENCE_TOO_OLD" => SequenceTooOld { sequence: number("sequence")?, expected: number("expected")? },
             "SEQUENCE_GAP" => SequenceGap { sequence: number("sequence")?, expected: number("expected")? },
-            "PRODUCER_FORGOTTEN" => ProducerForgotten {
-                known_end: number("known_end")?,
-                forgotten_end: number("forgotten_end")?,
-                log_end: number("log_end")?,
-            },
             "OTHER_CLUSTER" => OtherCluster { expected: text("expected_cluster")?, found: text("cluster")? },
             "NO_LEADER" => NoLeader,
             "NOT_READY" => NotReady { what: text("what")? },
@@ -360,14 +401,22 @@ mod tests {
             EmptyRequest,
             RecordAndRecords,
             Malformed { what: "bad base64 at byte 7".into() },
-            UnknownLog { name: "other".into() },
-            Unsupported { field: "producer_id".into() },
+            UnknownTopic { name: "order".into(), similar: Some("orders".into()) },
+            UnknownTopic { name: "order".into(), similar: None },
+            TopicDeleted { name: "orders".into() },
+            TopicExists { name: "orders".into() },
+            UnknownPartition { name: "orders".into(), partition: 4, partitions: 3 },
+            PartitionRequired { name: "orders".into(), partitions: 3 },
+            TopicRefused { what: "too many".into() },
+            Mirrored { name: "orders".into() },
+            NotMirrored { name: "orders".into() },
+            EpochTooOld { epoch: 1, current: 2 },
             ExpectedOffset { expected: 4, next: 7 },
             Fenced { given: Some(3), current: 5 },
             Fenced { given: None, current: 5 },
             SequenceTooOld { sequence: 1, expected: 9 },
             SequenceGap { sequence: 12, expected: 9 },
-            ProducerForgotten { known_end: 3, forgotten_end: 7, log_end: 9 },
+            ProducerForgotten { id: 3 },
             OtherCluster { expected: "0a".into(), found: "0b".into() },
             NoLeader,
             NotReady { what: "1 of 3 voters reachable: node-2, node-3 are not".into() },
@@ -389,7 +438,9 @@ mod tests {
         for error in &all {
             match error {
                 OffsetOutOfRange { .. } | RecordTooLarge { .. } | BatchTooLarge { .. } | EmptyRequest => {}
-                RecordAndRecords | Malformed { .. } | UnknownLog { .. } | Unsupported { .. } => {}
+                RecordAndRecords | Malformed { .. } | UnknownTopic { .. } | TopicDeleted { .. } => {}
+                TopicExists { .. } | UnknownPartition { .. } | PartitionRequired { .. } | TopicRefused { .. } => {}
+                Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => {}
                 ExpectedOffset { .. } | Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => {}
                 ProducerForgotten { .. } | OtherCluster { .. } => {}
                 Unauthenticated | PermissionDenied { .. } => {}
@@ -433,7 +484,7 @@ mod tests {
         };
         assert_eq!(message(2, 7), "offset 9 is out of range: valid offsets are 2..7");
         assert_eq!(message(2, 3), "offset 9 is out of range: the only valid offset is 2");
-        assert_eq!(message(3, 3), "offset 9 is out of range: the log is empty, the next offset is 3");
+        assert_eq!(message(3, 3), "offset 9 is out of range: the partition is empty, the next offset is 3");
     }
 
     #[test]

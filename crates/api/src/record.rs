@@ -1,15 +1,12 @@
 //! Converts between `log.v1.Record` and the records of a batch.
 
 use crate::ApiError;
-use crate::v1::{Header, Origin, Record, StoredBatch};
+use crate::v1::{Header, Record, StoredBatch};
 use bytes::Bytes;
-use prost::Message as _;
 use seedlog_records::{BadBatch, Batch, Builder, Compression};
 
 /// The header for `Record::type`, as a decimal number.
 const TYPE: &str = "seedlog.type";
-/// The header for one of `Record::origins`, as a protobuf message.
-const ORIGIN: &str = "seedlog.origin";
 /// No batch of a log decompresses to more.
 pub const DECOMPRESSED_BYTES_MAX: usize = 6 << 20;
 
@@ -26,21 +23,19 @@ pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Bat
         let (time, key) = (record.timestamp_ms.unwrap_or(now_ms as i64), record.key.as_deref());
         let value = (!record.tombstone).then_some(&record.value[..]);
         let headers = record.headers.iter().map(|header| (&*header.name, Some(&header.value[..])));
-        if record.r#type == 0 && record.origins.is_empty() {
+        if record.r#type == 0 {
             builder.push(time, key, value, headers);
             continue;
         }
-        let kind = (record.r#type != 0).then(|| (TYPE, record.r#type.to_string().into_bytes()));
-        let own: Vec<_> =
-            kind.into_iter().chain(record.origins.iter().map(|it| (ORIGIN, it.encode_to_vec()))).collect();
-        builder.push(time, key, value, headers.chain(own.iter().map(|(name, value)| (*name, Some(&value[..])))));
+        let kind = record.r#type.to_string();
+        builder.push(time, key, value, headers.chain([(TYPE, Some(kind.as_bytes()))]));
     }
     Ok(builder.finish(codec))
 }
 
 /// Whether the header stands for a field of `log.v1.Record`.
 pub fn is_field((name, value): seedlog_records::Header<'_>) -> bool {
-    (name == TYPE || name == ORIGIN) && value.is_some_and(|value| value.len() <= 128)
+    name == TYPE && value.is_some_and(|value| value.len() <= 10)
 }
 
 impl StoredBatch {
@@ -62,6 +57,7 @@ impl StoredBatch {
     pub fn record(&self, record: seedlog_records::Record<'_>, keep: impl Fn(&[u8]) -> Bytes) -> Record {
         let mut out = Record {
             offset: self.first_offset + u64::from(record.index),
+            partition: self.partition,
             term: self.term,
             append_time_ms: self.append_time_ms,
             timestamp_ms: Some(record.timestamp_ms),
@@ -76,11 +72,6 @@ impl StoredBatch {
                 && let Some(kind @ 1..) = str::from_utf8(value).ok().and_then(|text| text.parse().ok())
             {
                 out.r#type = kind;
-            } else if name == ORIGIN
-                && !value.is_empty()
-                && let Ok(origin) = Origin::decode(value)
-            {
-                out.origins.push(origin);
             } else {
                 out.headers.push(Header { name: name.to_owned(), value: keep(value) });
             }
@@ -108,16 +99,16 @@ mod tests {
     #[test]
     fn each_field_comes_back_and_the_log_adds_the_position() {
         let headers = vec![Header { name: TYPE.into(), value: "no number".into() }; 2];
-        let origins = vec![Origin { cluster_id: "a".into(), offset: 1, append_time_ms: 2 }];
         let records = [
             Record::default(),
-            Record { value: "v".into(), headers, r#type: 7, origins, timestamp_ms: Some(-3), ..Record::default() },
+            Record { value: "v".into(), headers, r#type: 7, timestamp_ms: Some(-3), ..Record::default() },
             Record { key: Some("".into()), tombstone: true, offset: 99, ..Record::default() },
         ];
         let batch = encode(&records, 50, Compression::Lz4).unwrap().bytes().clone();
-        let stored = StoredBatch { batch, first_offset: 10, skip: 1, term: 2, append_time_ms: 60 };
+        let stored = StoredBatch { batch, first_offset: 10, skip: 1, term: 2, append_time_ms: 60, partition: 3 };
         let at = |offset, time, record: &Record| Record {
             offset,
+            partition: 3,
             term: 2,
             append_time_ms: 60,
             timestamp_ms: Some(time),

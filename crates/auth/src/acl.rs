@@ -3,6 +3,7 @@
 use crate::action::Action;
 use crate::decisions::Decisions;
 use crate::identity::Identity;
+use crate::object::shown;
 use crate::rules::{BadPolicy, Rules};
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,20 +36,16 @@ pub struct Counters {
 
 /// The answer to a caller that may not do what it wants.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the access control list does not allow {subject:?} the action {} on {}", listed(.actions), object(.log))]
+#[error("the access control list does not allow {subject:?} the action {} on {}", listed(.actions), shown(.object))]
 pub struct Refused {
     pub subject: String,
     /// Each of them would have been enough.
     pub actions: Vec<Action>,
-    pub log: String,
+    pub object: String,
 }
 
 fn listed(actions: &[Action]) -> String {
     actions.iter().map(|action| action.name()).collect::<Vec<_>>().join(" or ")
-}
-
-fn object(log: &str) -> String {
-    if log.is_empty() { "the default log".to_owned() } else { format!("the log {log:?}") }
 }
 
 impl fmt::Debug for Acl {
@@ -96,26 +93,26 @@ impl Acl {
         self.shared.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether the policy allows `who` to do this with `log`. The default log's name is empty, and so is `log` for
-    /// actions that concern no log. Takes less than a microsecond, unless the question is new.
-    pub fn allows(&self, who: &Identity, action: Action, log: &str) -> bool {
+    /// Whether the policy allows `who` to do this with `object`: a topic's name, [`crate::CLUSTER`] or
+    /// [`crate::ANY_TOPIC`]. Takes less than a microsecond, unless the question is new.
+    pub fn allows(&self, who: &Identity, action: Action, object: &str) -> bool {
         let decisions = self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone();
-        decisions.allow(who.subject(), action, log)
+        decisions.allow(who.subject(), action, object)
     }
 
-    /// Whether the policy allows `who` to do one of the `actions` with `log`, as [`Acl::allows`]. A refusal is counted,
-    /// and is one line in the log with the target `audit`. `from` is the caller's address.
+    /// Whether the policy allows `who` to do one of the `actions` with `object`, as [`Acl::allows`]. A refusal is
+    /// counted, and is one line in the log with the target `audit`. `from` is the caller's address.
     ///
     /// # Errors
     /// If the policy allows none of them.
-    pub fn check(&self, who: &Identity, actions: &[Action], log: &str, from: impl Display) -> Result<(), Refused> {
-        if actions.iter().any(|action| self.allows(who, *action, log)) {
+    pub fn check(&self, who: &Identity, actions: &[Action], object: &str, from: impl Display) -> Result<(), Refused> {
+        if actions.iter().any(|action| self.allows(who, *action, object)) {
             return Ok(());
         }
         self.shared.refused.fetch_add(1, Ordering::Relaxed);
         let (subject, action) = (who.subject(), listed(actions));
-        tracing::warn!(target: "audit", subject, action, object = log, address = %from, "refused");
-        Err(Refused { subject: subject.to_owned(), actions: actions.to_vec(), log: log.to_owned() })
+        tracing::warn!(target: "audit", subject, action, object, address = %from, "refused");
+        Err(Refused { subject: subject.to_owned(), actions: actions.to_vec(), object: object.to_owned() })
     }
 
     pub fn counters(&self) -> Counters {
@@ -170,10 +167,10 @@ mod tests {
         let acl = Acl::new(MODEL, POLICY).unwrap();
         assert_eq!(acl.check(&Identity::new("root"), &[Action::Admin, Action::Produce], "", "10.0.0.1:7"), Ok(()));
         for (actions, named) in [
-            (&[Action::Produce][..], "produce on the default log"),
-            (&[Action::Consume, Action::Admin], "consume or admin on the default log"),
+            (&[Action::Produce][..], "produce on the topic \"orders\""),
+            (&[Action::Consume, Action::Admin], "consume or admin on the topic \"orders\""),
         ] {
-            let refused = acl.check(&Identity::new("nobody"), actions, "", "10.0.0.1:7").unwrap_err().to_string();
+            let refused = acl.check(&Identity::new("nobody"), actions, "orders", "10.0.0.1:7").unwrap_err().to_string();
             assert_eq!(refused, format!("the access control list does not allow \"nobody\" the action {named}"));
         }
         assert_eq!(acl.counters().refused, 2);

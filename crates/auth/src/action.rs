@@ -9,7 +9,7 @@ pub enum Action {
     Produce,
     /// Read records.
     Consume,
-    /// Change the log or the cluster: trim, retention, fence, membership.
+    /// Create, change, trim or delete a topic. For the cluster: backups, membership and diagnosis.
     Admin,
     /// Take part in Raft as a node of the cluster.
     Peer,

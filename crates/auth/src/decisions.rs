@@ -5,9 +5,9 @@ use crate::rules::Rules;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
-/// Clients choose the names of logs, so the number and the size of the remembered ones are limited.
+/// Clients choose the names of topics, so the number and the size of the remembered ones are limited.
 const REMEMBERED_MAX: usize = 10_000;
-const LOG_NAME_BYTES_MAX: usize = 256;
+const OBJECT_BYTES_MAX: usize = 256;
 
 /// A new policy gets new `Decisions`. So no decision outlives its policy.
 pub struct Decisions {
@@ -15,7 +15,7 @@ pub struct Decisions {
     remembered: RwLock<Remembered>,
 }
 
-/// By subject, then by log.
+/// By subject, then by object.
 #[derive(Default)]
 struct Remembered {
     decisions: BTreeMap<String, BTreeMap<String, [Option<bool>; Action::ALL.len()]>>,
@@ -27,33 +27,33 @@ impl Decisions {
         Decisions { rules, remembered: RwLock::default() }
     }
 
-    pub fn allow(&self, subject: &str, action: Action, log: &str) -> bool {
-        let remembered = self.remembered.read().unwrap_or_else(PoisonError::into_inner).get(subject, action, log);
-        remembered.unwrap_or_else(|| self.decide(subject, action, log))
+    pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
+        let remembered = self.remembered.read().unwrap_or_else(PoisonError::into_inner).get(subject, action, object);
+        remembered.unwrap_or_else(|| self.decide(subject, action, object))
     }
 
-    fn decide(&self, subject: &str, action: Action, log: &str) -> bool {
-        let allowed = self.rules.allow(subject, action, log);
-        if log.len() <= LOG_NAME_BYTES_MAX {
-            self.remembered.write().unwrap_or_else(PoisonError::into_inner).insert(subject, action, log, allowed);
+    fn decide(&self, subject: &str, action: Action, object: &str) -> bool {
+        let allowed = self.rules.allow(subject, action, object);
+        if object.len() <= OBJECT_BYTES_MAX {
+            self.remembered.write().unwrap_or_else(PoisonError::into_inner).insert(subject, action, object, allowed);
         }
         allowed
     }
 }
 
 impl Remembered {
-    fn get(&self, subject: &str, action: Action, log: &str) -> Option<bool> {
-        self.decisions.get(subject)?.get(log)?[action as usize]
+    fn get(&self, subject: &str, action: Action, object: &str) -> Option<bool> {
+        self.decisions.get(subject)?.get(object)?[action as usize]
     }
 
-    fn insert(&mut self, subject: &str, action: Action, log: &str, allowed: bool) {
+    fn insert(&mut self, subject: &str, action: Action, object: &str, allowed: bool) {
         if self.len >= REMEMBERED_MAX {
             *self = Remembered::default();
         }
-        let logs = self.decisions.entry(subject.to_owned()).or_default();
-        let of_log = logs.entry(log.to_owned()).or_default();
-        self.len += usize::from(of_log.iter().all(Option::is_none));
-        of_log[action as usize] = Some(allowed);
+        let objects = self.decisions.entry(subject.to_owned()).or_default();
+        let of_object = objects.entry(object.to_owned()).or_default();
+        self.len += usize::from(of_object.iter().all(Option::is_none));
+        of_object[action as usize] = Some(allowed);
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
             }
         }
         assert_eq!(decisions.remembered.read().unwrap().len, 2);
-        assert!(decisions.allow("root", Action::Produce, &"n".repeat(LOG_NAME_BYTES_MAX + 1)));
+        assert!(decisions.allow("root", Action::Produce, &"n".repeat(OBJECT_BYTES_MAX + 1)));
         assert_eq!(decisions.remembered.read().unwrap().len, 2);
         let mut remembered = Remembered::default();
         for number in 0..REMEMBERED_MAX + 5 {

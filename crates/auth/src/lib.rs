@@ -3,7 +3,7 @@
 //! ```text
 //! certificate --> Identity --+
 //!                            +--> Acl::check --> allowed, or refused with a line in the log
-//! call --> Action, log name -+        ^
+//! call --> Action, topic ----+        ^
 //!                                     |
 //!               model.conf, policy.csv: read at the start and after each change
 //! ```
@@ -17,6 +17,7 @@ mod files;
 mod identity;
 mod matcher;
 mod model;
+mod object;
 mod rules;
 
 pub use acl::{Acl, Counters, Refused};
@@ -26,4 +27,5 @@ pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
 pub use model::MODEL;
+pub use object::{ANY_TOPIC, CLUSTER};
 pub use rules::BadPolicy;

@@ -69,13 +69,13 @@ impl Matcher {
             Matcher::All(parts) => parts.iter().all(|part| part.applies(facts)),
             Matcher::Not(part) => !part.applies(facts),
             Matcher::Equal(one, other) => {
-                let every_log = match (one, other) {
+                let every_object = match (one, other) {
                     (Value::Call(OBJECT), Value::Rule(at)) | (Value::Rule(at), Value::Call(OBJECT)) => {
                         facts.rule[*at] == "*"
                     }
                     _ => false,
                 };
-                every_log || facts.get(one) == facts.get(other)
+                every_object || facts.get(one) == facts.get(other)
             }
             Matcher::KeyMatch(key, pattern) => match (facts.get(key), facts.get(pattern).split_once('*')) {
                 (key, Some((start, _))) => key.starts_with(start),
@@ -85,6 +85,21 @@ impl Matcher {
                 facts.patterns.get(facts.get(pattern)).is_some_and(|pattern| pattern.is_match(facts.get(text)))
             }
             Matcher::HasRole(member, role) => has_role(facts.roles, facts.get(member), facts.get(role)),
+        }
+    }
+
+    /// Whether [`Matcher::applies`] may give `wanted` for some topic. The object in `facts` is the cluster. A
+    /// comparison with the object counts as true for some topic, and as true for all topics if it is true for the
+    /// cluster.
+    pub fn may_give(&self, wanted: bool, facts: &Facts<'_>) -> bool {
+        use Matcher::{All, Any, Equal, HasRole, KeyMatch, Not, RegexMatch};
+        match (self, wanted) {
+            (Any(parts), true) | (All(parts), false) => parts.iter().any(|part| part.may_give(wanted, facts)),
+            (Any(parts), false) | (All(parts), true) => parts.iter().all(|part| part.may_give(wanted, facts)),
+            (Not(part), _) => part.may_give(!wanted, facts),
+            (Equal(one, other) | KeyMatch(one, other) | RegexMatch(one, other) | HasRole(one, other), _) => {
+                (wanted && [one, other].contains(&&Value::Call(OBJECT))) || self.applies(facts) == wanted
+            }
         }
     }
 

@@ -6,6 +6,7 @@
 use crate::action::Action;
 use crate::matcher::{ACTION, Facts, Matcher, Roles, Value};
 use crate::model::{Effect, Model};
+use crate::object::{ANY_TOPIC, CLUSTER};
 use regex::Regex;
 use std::collections::BTreeMap;
 
@@ -75,11 +76,16 @@ impl Rules {
         wrong.map_or(Ok(()), Err)
     }
 
-    pub fn allow(&self, subject: &str, action: Action, log: &str) -> bool {
+    pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
         let eft = self.model.rule.iter().position(|name| name == "eft");
+        let Rules { model: Model { matcher, .. }, roles, patterns, .. } = self;
         let applies = |rule: &&Vec<String>| {
-            let (call, roles, patterns) = ([subject, log, action.name()], &self.roles, &self.patterns);
-            self.model.matcher.applies(&Facts { call, rule, roles, patterns })
+            let facts = |object| Facts { call: [subject, object, action.name()], rule, roles, patterns };
+            match (object, eft.map(|at| &*rule[at])) {
+                (ANY_TOPIC, Some("deny")) => !matcher.may_give(false, &facts(CLUSTER)),
+                (ANY_TOPIC, _) => matcher.may_give(true, &facts(CLUSTER)),
+                _ => matcher.applies(&facts(object)),
+            }
         };
         // Whether each rule that applies allows. A rule with another effect than these two decides nothing.
         let mut decisions = self.rules.iter().filter(applies).filter_map(|rule| match eft.map(|at| &*rule[at]) {
@@ -135,27 +141,27 @@ pub mod tests {
     /// The policy of the book.
     pub const POLICY: &str = "p, root, *, produce\np, root, *, consume\n";
 
-    fn allows(rules: &Rules, subject: &str, action: Action, log: &str) -> bool {
-        rules.allow(subject, action, log)
+    fn allows(rules: &Rules, subject: &str, action: Action, object: &str) -> bool {
+        rules.allow(subject, action, object)
     }
 
     #[test]
     fn the_files_of_the_book_allow_root_to_produce_and_consume_and_nothing_else() {
         let rules = Rules::read(MODEL, POLICY).unwrap();
-        for log in ["", "*", "orders"] {
-            let allowed = |subject| Action::ALL.map(|action| allows(&rules, subject, action, log));
-            assert_eq!(allowed("root"), [true, true, false, false], "{log:?}");
-            assert_eq!(allowed("nobody"), [false; 4], "{log:?}");
-            assert_eq!(allowed("*"), [false; 4], "{log:?}");
+        for object in ["", "*", "orders"] {
+            let allowed = |subject| Action::ALL.map(|action| allows(&rules, subject, action, object));
+            assert_eq!(allowed("root"), [true, true, false, false], "{object:?}");
+            assert_eq!(allowed("nobody"), [false; 4], "{object:?}");
+            assert_eq!(allowed("*"), [false; 4], "{object:?}");
         }
     }
 
     #[test]
-    fn a_rule_for_one_log_holds_for_no_other() {
-        let rules = Rules::read(MODEL, "p, web, orders, produce\r\n\r\n# all logs\r\np, web, *, consume").unwrap();
+    fn a_rule_for_one_topic_holds_for_no_other() {
+        let rules = Rules::read(MODEL, "p, web, orders, produce\r\n\r\n# all topics\r\np, web, *, consume").unwrap();
         assert!(allows(&rules, "web", Produce, "orders") && allows(&rules, "web", Consume, "bills"));
-        for log in ["", "*", "order", "orders2"] {
-            assert!(!allows(&rules, "web", Produce, log), "{log:?}");
+        for object in ["", "*", "order", "orders2"] {
+            assert!(!allows(&rules, "web", Produce, object), "{object:?}");
         }
     }
 
@@ -174,9 +180,9 @@ pub mod tests {
 
     #[test]
     fn matchers_have_the_usual_precedence_and_a_value_in_quotes_may_have_commas() {
-        let matches = |matcher: &str, policy: &str, subject: &str, log: &str| {
+        let matches = |matcher: &str, policy: &str, subject: &str, object: &str| {
             let model = MODEL.replace("r.sub == p.sub && r.obj == p.obj && r.act == p.act", matcher);
-            allows(&Rules::read(&model, policy).unwrap(), subject, Produce, log)
+            allows(&Rules::read(&model, policy).unwrap(), subject, Produce, object)
         };
         let (or, rule) = ("r.sub == \"root\" || r.sub == p.sub && r.obj != p.obj", "p, web, secret, any");
         assert!(matches(or, rule, "root", "secret") && matches(or, rule, "web", "orders"));
@@ -186,6 +192,27 @@ pub mod tests {
         assert!(!matches(not, "p, web, orders-*, any", "ann", "orders-7"));
         assert!(!matches(not, "p, web, orders-*, any", "root", "order"));
         assert!(matches("r.sub == p.sub", "p, \"CN=web, O=shop\", *, any", "CN=web, O=shop", ""));
+    }
+
+    #[test]
+    fn a_rule_for_some_topics_counts_for_any_topic_but_not_for_the_cluster() {
+        let model = MODEL.replace("p = sub, obj, act", "p = sub, obj, act, eft");
+        let model = model.replace("p.eft == allow))", "p.eft == allow)) && !some(where (p.eft == deny))");
+        for (matcher, some, all) in [
+            ("r.obj == p.obj", "orders", "*"),
+            ("keyMatch(r.obj, p.obj)", "orders-*", "*"),
+            ("regexMatch(r.obj, p.obj)", "^orders-[0-9]+$", ".*"),
+        ] {
+            let policy = format!(
+                "p, web, {some}, admin, allow\np, web, audit, admin, deny\n\
+                 p, banned, {some}, admin, allow\np, banned, {all}, admin, deny"
+            );
+            let rules = Rules::read(&model.replace("r.obj == p.obj", matcher), &policy).unwrap();
+            assert!(allows(&rules, "web", Admin, ANY_TOPIC) && !allows(&rules, "web", Admin, CLUSTER), "{matcher}");
+            for (subject, action) in [("web", Produce), ("banned", Admin), ("nobody", Admin)] {
+                assert!(!allows(&rules, subject, action, ANY_TOPIC), "{matcher}: {subject}");
+            }
+        }
     }
 
     #[test]

@@ -10,9 +10,9 @@ use crate::manifest::{ChunkInfo, Position};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
-use seedlog_log::{Checkpoint, Entry, FeatureLevel, put_frame, take_frames};
+use seedlog_log::{Checkpoint, Entry, FeatureLevel, Outcome, put_frame, take_frames};
 
-const MAGIC: [u8; 8] = *b"SLCHUNK1";
+const MAGIC: [u8; 8] = *b"SLCHUNK2";
 
 /// Entries of the log, and the fold before and after them.
 pub struct Chunk {
@@ -22,6 +22,12 @@ pub struct Chunk {
 }
 
 impl Chunk {
+    /// The entries, each with what the fold did with it.
+    pub fn outcomes(&self) -> impl Iterator<Item = (&Entry, Outcome)> {
+        let mut fold = self.before.clone();
+        self.entries.iter().map(move |entry| (entry, fold.apply(entry).expect("it was applied before")))
+    }
+
     /// Removes the first entry after which `is_past` is true, and all later ones.
     pub fn end_before(&mut self, mut is_past: impl FnMut(&Checkpoint) -> bool) {
         let mut fold = self.before.clone();

@@ -31,9 +31,9 @@ pub enum Error {
     )]
     Behind { backup: Position, end_index: u64 },
     #[error(
-        "the cluster has lost committed entries: the backup has records up to offset {}, and the log does not; the \
+        "the cluster has lost committed entries: the backup has entries up to index {}, and the log does not; the \
          backup was not changed",
-        backup.offset
+        backup.index.saturating_sub(1)
     )]
     Diverged { backup: Position },
     /// The server's log is damaged or too new, or an answer was.

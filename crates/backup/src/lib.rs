@@ -1,5 +1,5 @@
-//! Backups of a log: [`take`] copies the new entries from a node that serves, [`verify`] reads a backup and checks
-//! everything, and a [`Plan`] writes it as the log of a new node.
+//! Backups of a log with all its topics: [`take`] copies the new entries from a node that serves, [`verify`] checks a
+//! whole backup, and a [`Plan`] writes it as the log of a new node.
 //!
 //! A backup has the committed entries of the Raft log, because all other state is computed from them. Segment files would
 //! not do: they differ between the nodes, and after a repair.
@@ -15,13 +15,17 @@
 mod chunk;
 mod error;
 mod manifest;
+mod offsets;
 mod restore;
 mod take;
 mod target;
+mod until;
 mod verify;
 
 pub use error::Error;
-pub use restore::{Plan, Restored, Until, plan};
+pub use offsets::Offsets;
+pub use restore::{Plan, Restored, plan};
 pub use take::{Taken, take};
 pub use target::Target;
-pub use verify::{Verified, verify};
+pub use until::Until;
+pub use verify::{Verified, VerifiedTopic, verify};

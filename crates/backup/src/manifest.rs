@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_log::{Checkpoint, atomic_file};
 use serde::{Deserialize, Serialize};
 
-const MAGIC: [u8; 8] = *b"SLBACKU2";
+const MAGIC: [u8; 8] = *b"SLBACKU3";
 pub const FILE: &str = "manifest";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -36,15 +36,13 @@ pub struct ChunkInfo {
     pub after: Position,
 }
 
-/// A place between two entries, with what a restore needs to choose the chunks.
+/// A place between two entries. The offsets of the partitions are in the chunks, so that the manifest stays small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Position {
     /// The index of the next entry.
     pub index: u64,
-    /// The offset of the next record.
-    pub offset: u64,
-    /// The log had given up the records before this offset.
-    pub trimmed: u64,
+    /// So many records were appended to all topics before this place.
+    pub records: u64,
     /// The append time of the entry before, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -52,12 +50,7 @@ pub struct Position {
 impl From<&Checkpoint> for Position {
     fn from(checkpoint: &Checkpoint) -> Position {
         let state = &checkpoint.state;
-        Position {
-            index: checkpoint.next_index(),
-            offset: state.next_offset,
-            trimmed: state.first_offset,
-            time_ms: state.time_ms,
-        }
+        Position { index: checkpoint.next_index(), records: state.appended_records, time_ms: state.time_ms }
     }
 }
 
@@ -87,6 +80,22 @@ impl Manifest {
     pub async fn write(&self, target: &mut Target) -> Result<(), Error> {
         let body = serde_json::to_vec(self).expect("strings, numbers and lists always encode");
         target.replace_manifest(Bytes::from(atomic_file::encode(MAGIC, &body))).await
+    }
+
+    /// Checks that each chunk exists and has its size. Reads no chunk.
+    ///
+    /// # Errors
+    /// The error names the first chunk that fails the check.
+    pub async fn check_sizes(&self, target: &Target) -> Result<(), Error> {
+        let sizes = target.sizes(self.chunks.iter().map(|chunk| chunk.file.clone()).collect()).await?;
+        let Some((chunk, size)) = self.chunks.iter().zip(sizes).find(|(chunk, size)| *size != Some(chunk.bytes)) else {
+            return Ok(());
+        };
+        let file = target.shown(&chunk.file);
+        Err(match size {
+            Some(size) => Error::Damaged { file, what: format!("it has {size} bytes instead of {}", chunk.bytes) },
+            None => Error::Missing { file },
+        })
     }
 
     /// The end of the last chunk.

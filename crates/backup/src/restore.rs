@@ -2,14 +2,16 @@
 
 use crate::chunk::Chunk;
 use crate::error::Error;
-use crate::manifest::{ChunkInfo, Manifest, Position};
+use crate::manifest::{ChunkInfo, Manifest};
+use crate::offsets::{Offsets, next_offset};
 use crate::target::Target;
+use crate::until::Until;
 use rand::Rng as _;
-use seedlog_log::{Checkpoint, Config, Entry, WriteError, Writer};
+use seedlog_log::{
+    Checkpoint, Command, Config, Entry, EntryId, Kind, PartitionId, State, TopicInfo, WriteError, Writer,
+};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::Disk;
-use std::fmt;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,58 +19,16 @@ use std::sync::Arc;
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
 const BATCH_BYTES: usize = 8 << 20;
 
-/// Where the restored log ends. A batch is restored completely or not at all.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Until {
-    /// It ends with the record before this offset. Later commands, such as a trim, are left out.
-    Offset(u64),
-    /// It has only records that were appended before this time, in milliseconds since 1970.
-    Time(u64),
-}
-
-impl Until {
-    /// Whether the restored log may go on after `position`.
-    fn is_after(self, position: Position) -> bool {
-        match self {
-            Until::Offset(offset) => position.offset < offset,
-            Until::Time(_) => self.allows(position),
-        }
-    }
-
-    /// Removes the entries after this end from the chunk. Returns the position after the first removed entry.
-    fn cut(self, chunk: &mut Chunk) -> Position {
-        let mut position = Position::from(&chunk.before);
-        chunk.end_before(|fold| {
-            let before = std::mem::replace(&mut position, fold.into());
-            !self.is_after(before) || !self.allows(position)
-        });
-        position
-    }
-
-    fn allows(self, end: Position) -> bool {
-        match self {
-            Until::Offset(offset) => end.offset <= offset,
-            Until::Time(time_ms) => end.time_ms < time_ms,
-        }
-    }
-}
-
-impl fmt::Display for Until {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Until::Offset(offset) => write!(f, "before offset {offset}"),
-            Until::Time(time_ms) => write!(f, "before the time {time_ms} ms"),
-        }
-    }
-}
-
 /// A log that was written from a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
     /// The cluster from which the backup was taken.
     pub cluster_id: String,
-    /// The offsets of the records.
-    pub records: Range<u64>,
+    /// The log has all records from the first to the next offset of each partition.
+    pub topics: Vec<TopicInfo>,
+    /// The records that the cluster had at this moment and the restored log does not have, because the cluster removed
+    /// a segment before a backup had it.
+    pub lacking: Vec<Offsets>,
     /// The append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -76,40 +36,34 @@ pub struct Restored {
 /// The part of a backup that a restore will write.
 pub struct Plan<'a> {
     target: &'a Target,
-    /// The cluster from which the backup was taken.
-    cluster_id: String,
+    /// The chunks before `last`.
     chunks: Vec<ChunkInfo>,
-    until: Option<Until>,
+    last: Chunk,
+    restored: Restored,
 }
 
 /// Chooses the part of the last finished backup until `until`, or all of it.
 ///
 /// # Errors
 /// If there is no finished backup, if it lacks records just before `until` or has none before it, or if `until` is an
-/// offset inside a batch.
+/// offset inside a batch or names no partition of the backup.
 pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>, Error> {
     let (Manifest { cluster_id, chunks, .. }, _) = Manifest::read_finished(target).await?;
-    let chosen = choose(&chunks, until)?.to_vec();
-    if let (Some(until), [first, ..], [.., last]) = (until, &chosen[..], &chosen[..]) {
-        let mut chunk = last.read(target).await?;
-        let (next, end) = (until.cut(&mut chunk), Position::from(&chunk.after));
-        let later = chunks.iter().find(|later| later.before.index > last.before.index).filter(|_| end == last.after);
-        let why = match (until, later) {
-            (_, Some(later)) if until.is_after(end) && later.before.offset > end.offset => {
-                Some(format!("it lacks the records {}..{}", end.offset, later.before.offset))
-            }
-            (Until::Offset(offset), _) if end.offset < offset => Some(format!(
-                "the records {}..{} are one batch, which is restored whole or not at all",
-                end.offset, next.offset
-            )),
-            _ => (end.trimmed.max(first.before.offset) == end.offset)
-                .then(|| "that log would have no records".to_owned()),
-        };
-        if let Some(why) = why {
-            return Err(Error::NotCovered { until: until.to_string(), why });
-        }
+    let (at, mut last) = match (&until, chunks.last()) {
+        (_, None) => return Err(Error::NoBackup { target: target.to_string() }),
+        (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),
+        (Some(until), Some(_)) => until.find(target, &chunks).await?,
+    };
+    let first = first_needed(target, &chunks[..=at], &last.after.state).await?;
+    let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
+    let lacking = Offsets::of_each(&last.after.state, |end| end.first_offset..next_offset(&start.state, end.id));
+    trim_to(&start.state, &mut last);
+    let end = &last.after.state;
+    if let Some(until) = until.filter(|_| end.topics.kept_records() == 0) {
+        return Err(until.not_covered("that log would have no records".to_owned()));
     }
-    Ok(Plan { target, cluster_id, chunks: chosen, until })
+    let restored = Restored { cluster_id, topics: end.topics.infos(), lacking, time_ms: end.time_ms };
+    Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })
 }
 
 impl Plan<'_> {
@@ -119,49 +73,58 @@ impl Plan<'_> {
     /// # Errors
     /// If a file is damaged, or cannot be read or written. `dir` then has a part of the log.
     pub async fn write(self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<Restored, Error> {
-        let (mut writer, mut end) = (None, Position::default());
-        for info in &self.chunks {
-            let mut chunk = info.read(self.target).await?;
-            if let Some(until) = self.until.filter(|until| !until.is_after(info.after)) {
-                until.cut(&mut chunk);
-            }
-            end = Position::from(&chunk.after);
+        let write = |writer: Option<Writer>, chunk: Chunk| {
             let (disk, dir) = (disk.clone(), dir.to_owned());
-            let write = move || {
+            blocking(move || {
                 let mut writer = writer.map_or_else(|| begin(disk, &dir, &chunk.before), Ok)?;
                 append(&mut writer, &chunk.entries)?;
                 Ok::<_, Error>(writer)
-            };
-            writer = Some(blocking(write).await?);
+            })
+        };
+        let mut writer = None;
+        for info in &self.chunks {
+            writer = Some(write(writer, info.read(self.target).await?).await?);
         }
-        let start = self.chunks.first().map_or(0, |first| first.before.offset);
-        let records = end.trimmed.max(start)..end.offset;
-        Ok(Restored { cluster_id: self.cluster_id, records, time_ms: end.time_ms })
+        write(writer, self.last).await?;
+        Ok(self.restored)
     }
 }
 
-/// The chunks with all records that the log has at `until`. Earlier chunks have only records that it had given up.
-fn choose(chunks: &[ChunkInfo], until: Option<Until>) -> Result<&[ChunkInfo], Error> {
-    let not_covered = |until: Until, why| Error::NotCovered { until: until.to_string(), why };
-    let end = chunks.last().map_or(Position::default(), |last| last.after);
-    if let Some(until @ Until::Offset(offset)) = until
-        && offset > end.offset
-    {
-        return Err(not_covered(until, format!("it ends at offset {}", end.offset)));
+/// The number of the first chunk to restore. Earlier chunks have only records that are deleted at `end`, or a gap
+/// follows them. Reads a few chunks in a binary search.
+async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &State) -> Result<usize, Error> {
+    let gap = chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index);
+    let (mut low, mut high) = (gap.map_or(0, |before| before + 1), chunks.len());
+    while high - low > 1 {
+        let middle = low.midpoint(high);
+        match chunks[middle].read(target).await {
+            Ok(chunk) if !cut_partitions(&chunk.before.state, end).is_empty() => high = middle,
+            // If the restore needs a damaged chunk, the search ends at one, and the next read fails.
+            Ok(_) | Err(Error::Damaged { .. } | Error::Missing { .. }) => low = middle,
+            Err(error) => return Err(error),
+        }
     }
-    let begins_in_time = |chunk: &ChunkInfo| until.is_none_or(|until| until.is_after(chunk.before));
-    let Some(last) = chunks.iter().rposition(begins_in_time) else {
-        let start = chunks.first().map_or(0, |first| first.before.offset);
-        return until.map_or(Ok(&[]), |until| Err(not_covered(until, format!("it begins at offset {start}"))));
+    Ok(low)
+}
+
+/// The partitions that lose records if a log from `start` to `end` is restored, each with the first offset that stays.
+fn cut_partitions(start: &State, end: &State) -> Vec<(PartitionId, u64)> {
+    let starts = end.topics.partitions().map(|partition| (partition, next_offset(start, partition.id)));
+    starts.filter(|(partition, start)| partition.first_offset < *start).map(|(it, start)| (it.id, start)).collect()
+}
+
+/// Adds a trim of the records before `start`. Without it, a node would offer records that are in none of its files.
+fn trim_to(start: &State, last: &mut Chunk) {
+    let trims = cut_partitions(start, &last.after.state);
+    let Some(before) = last.after.last.filter(|_| !trims.is_empty()) else { return };
+    let entry = Entry {
+        id: EntryId { index: before.index + 1, ..before },
+        kind: Kind::Command,
+        time_ms: last.after.state.time_ms,
+        payload: Command::Trim(trims).encode().into(),
     };
-    let mut first = last;
-    while first > 0
-        && chunks[first].before.offset > chunks[last].before.trimmed
-        && chunks[first].before.index == chunks[first - 1].after.index
-    {
-        first -= 1;
-    }
-    Ok(&chunks[first..=last])
+    last.after.apply(&entry).expect("an encoded command decodes");
+    last.entries.push(entry);
 }
 
 /// Creates a log that begins after `before`.

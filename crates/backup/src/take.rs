@@ -1,14 +1,14 @@
 //! Takes a backup from a node that serves.
 
-use crate::chunk::{NewChunk, decode_checkpoint};
+use crate::chunk::{Chunk, NewChunk, decode_checkpoint};
 use crate::error::Error;
 use crate::manifest::{Finished, Manifest, Position};
+use crate::offsets::{Offsets, next_offset};
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
-use seedlog_log::{CheckedBytes, Entry, take_frames};
+use seedlog_log::{CheckedBytes, Entry, TopicInfo, take_frames};
 use seedlog_runtime::clock;
-use std::ops::Range;
 
 /// The size at which a chunk is complete. The next backup reads the last chunk again, to go on from its state.
 const CHUNK_BYTES: usize = 32 << 20;
@@ -17,13 +17,15 @@ const CHUNK_BYTES: usize = 32 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Taken {
     pub cluster_id: String,
-    /// The backup has the records up to this offset.
-    pub next_offset: u64,
+    /// The topics as they are at the end of the backup.
+    pub topics: Vec<TopicInfo>,
     /// What this backup added.
     pub new_records: u64,
     pub new_bytes: u64,
-    /// The records that the log gave up before any backup had them.
-    pub missed: Option<Range<u64>>,
+    /// So many records were deleted before any backup had them.
+    pub missed_records: u64,
+    /// The offsets of these records. Topics that were deleted meanwhile can be absent here.
+    pub missed: Vec<Offsets>,
     /// Whether the backup has all records that were acknowledged before it began. Otherwise the server found no leader.
     pub is_confirmed: bool,
 }
@@ -36,8 +38,9 @@ pub struct Taken {
 pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<Taken, Error> {
     target.lock().await?;
     let manifest = Manifest::read(target).await?.unwrap_or_default();
-    let after = match manifest.chunks.last() {
-        Some(last) => last.read(target).await?.after,
+    manifest.check_sizes(target).await?;
+    let (last_entry, after) = match manifest.chunks.last() {
+        Some(last) => last.read(target).await.map(|chunk| (LastEntry::of(&chunk), chunk.after))?,
         None => Default::default(),
     };
     let backup = manifest.end();
@@ -51,7 +54,16 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     }
 
     let manifest = Manifest { cluster_id, ..manifest };
-    let mut copy = Copy { target, manifest, chunk: NewChunk::new(after), new_records: 0, new_bytes: 0, missed: None };
+    let mut copy = Copy {
+        target,
+        manifest,
+        last_entry,
+        chunk: NewChunk::new(after),
+        new_records: 0,
+        new_bytes: 0,
+        missed_records: 0,
+        missed: Vec::new(),
+    };
     while let Some(answer) = answers.next().await {
         copy.add(answer?).await?;
         progress(copy.chunk.after.next_index(), end_index);
@@ -60,9 +72,17 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         return Err(ended());
     }
     copy.finish(confirmed).await?;
-    let Copy { manifest, new_records, new_bytes, missed, .. } = copy;
-    let next_offset = manifest.end().offset;
-    Ok(Taken { cluster_id: manifest.cluster_id, next_offset, new_records, new_bytes, missed, is_confirmed: confirmed })
+    let Copy { manifest, chunk, new_records, new_bytes, missed_records, missed, .. } = copy;
+    let topics = chunk.after.state.topics.infos();
+    Ok(Taken {
+        cluster_id: manifest.cluster_id,
+        topics,
+        new_records,
+        new_bytes,
+        missed_records,
+        missed,
+        is_confirmed: confirmed,
+    })
 }
 
 fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Result<(), Error> {
@@ -76,14 +96,38 @@ fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Resu
     Err(Error::OtherCluster { target: target.to_string(), found, cluster })
 }
 
+/// The last entry of the earlier backup. Its id does not identify it: a node whose data directory went back to an
+/// earlier copy uses terms and indexes again.
+struct LastEntry {
+    entry: Entry,
+    /// The append time of the entry before it.
+    before_ms: u64,
+}
+
+impl LastEntry {
+    fn of(chunk: &Chunk) -> Option<LastEntry> {
+        let (last, earlier) = chunk.entries.split_last()?;
+        let before_ms = earlier.last().map_or(chunk.before.state.time_ms, |before| before.time_ms);
+        Some(LastEntry { entry: last.clone(), before_ms })
+    }
+
+    /// An entry from the server's memory has the time of its proposal, which can be lower than its append time.
+    fn is(&self, sent: Entry) -> bool {
+        self.entry == Entry { time_ms: sent.time_ms.max(self.before_ms), ..sent }
+    }
+}
+
 /// A backup that is under way.
 struct Copy<'a> {
     target: &'a mut Target,
     manifest: Manifest,
+    /// `None` if the earlier backup ends with a checkpoint, or if there is none.
+    last_entry: Option<LastEntry>,
     chunk: NewChunk,
     new_records: u64,
     new_bytes: u64,
-    missed: Option<Range<u64>>,
+    missed_records: u64,
+    missed: Vec<Offsets>,
 }
 
 impl Copy<'_> {
@@ -93,15 +137,18 @@ impl Copy<'_> {
             let checkpoint = CheckedBytes::received(answer.checkpoint, Some(answer.checkpoint_crc));
             let checkpoint = checkpoint.ok_or_else(|| damaged("a checkpoint was damaged on the way"))?;
             let start = decode_checkpoint(&checkpoint).map_err(|what| Error::Log { what })?;
-            if start.last != self.chunk.after.last {
+            self.last_entry = None;
+            if start != self.chunk.after {
                 self.save().await?;
-                let (end, start_offset) = (self.manifest.end(), start.state.next_offset);
-                if start.next_index() <= end.index || start_offset < end.offset {
+                let (end, start_records) = (self.manifest.end(), start.state.appended_records);
+                if start.next_index() <= end.index || start_records < end.records || start.state.time_ms < end.time_ms {
                     return Err(Error::Diverged { backup: end });
                 }
                 // What the log gave up before the first backup is not missed.
-                if end != Position::default() && start_offset > end.offset {
-                    self.missed = Some(self.missed.take().map_or(end.offset, |missed| missed.start)..start_offset);
+                if end != Position::default() && start_records > end.records {
+                    let had = &self.chunk.after.state;
+                    self.missed.extend(Offsets::of_each(&start.state, |now| next_offset(had, now.id)..now.next_offset));
+                    self.missed_records += start_records - end.records;
                 }
                 self.chunk = NewChunk::new(start);
             }
@@ -118,7 +165,10 @@ impl Copy<'_> {
 
     fn add_entry(&mut self, entry: Entry) -> Result<(), Error> {
         if self.chunk.after.last.is_some_and(|last| last.index == entry.id.index) {
-            let is_same = self.chunk.after.last == Some(entry.id);
+            let is_same = match self.last_entry.take() {
+                Some(last) => last.is(entry),
+                None => self.chunk.after.last == Some(entry.id) && entry.time_ms <= self.chunk.after.state.time_ms,
+            };
             return if is_same { Ok(()) } else { Err(Error::Diverged { backup: self.manifest.end() }) };
         }
         self.chunk.add(entry).map_err(|what| Error::Log { what })
@@ -132,7 +182,7 @@ impl Copy<'_> {
         let next = NewChunk::new(self.chunk.after.clone());
         let (info, bytes) = std::mem::replace(&mut self.chunk, next).finish();
         self.target.write(&info.file, bytes).await?;
-        self.new_records += info.after.offset - info.before.offset;
+        self.new_records += info.after.records - info.before.records;
         self.new_bytes += info.bytes;
         self.manifest.chunks.push(info);
         Ok(())
@@ -145,5 +195,28 @@ impl Copy<'_> {
         let time_ms = if is_confirmed { clock::wall_ms() } else { before_ms };
         self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms });
         self.manifest.write(self.target).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use seedlog_log::{EntryId, Kind};
+
+    #[test]
+    fn the_last_entry_is_known_by_its_payload_and_its_append_time() {
+        let entry = |time_ms, payload: &'static str| Entry {
+            id: EntryId { term: 2, index: 7 },
+            kind: Kind::Membership,
+            time_ms,
+            payload: Bytes::from(payload).into(),
+        };
+        let known = |before_ms| {
+            let last = LastEntry { entry: entry(50, "a"), before_ms };
+            [entry(50, "a"), entry(45, "a"), entry(51, "a"), entry(50, "b")].map(|sent| last.is(sent))
+        };
+        assert_eq!(known(40), [true, false, false, false]);
+        assert_eq!(known(50), [true, true, false, false], "the leader's clock may have been behind");
     }
 }

@@ -1,9 +1,11 @@
 //! Checks a backup.
 
+use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::manifest::{Finished, Manifest};
 use crate::target::Target;
-use seedlog_log::Checkpoint;
+use seedlog_log::{Append, Checkpoint, Outcome, PartitionId, State, TopicId, TopicInfo};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// What a sound backup has.
@@ -12,10 +14,24 @@ pub struct Verified {
     pub cluster_id: String,
     /// When the backup was taken, in milliseconds since 1970.
     pub taken_ms: u64,
-    /// The offsets of the records. More than one range if the log gave up records between two backups.
-    pub records: Vec<Range<u64>>,
+    /// With the deleted ones, sorted by name. Of topics with the same name, the oldest comes first.
+    pub topics: Vec<VerifiedTopic>,
+    /// So many records were appended and deleted between two backups.
+    pub missed_records: u64,
     pub chunks: usize,
     pub bytes: u64,
+}
+
+/// What a backup has of one topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VerifiedTopic {
+    pub name: String,
+    pub id: TopicId,
+    pub is_deleted: bool,
+    /// When the topic was deleted, in milliseconds since 1970. `None` also if the backup lacks that entry.
+    pub deleted_ms: Option<u64>,
+    /// For each partition, the offsets of the records, with those that were trimmed later.
+    pub partitions: Vec<Vec<Range<u64>>>,
 }
 
 /// Reads the last finished backup and checks every byte.
@@ -25,20 +41,70 @@ pub struct Verified {
 pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
     let (Manifest { cluster_id, chunks, .. }, Finished { time_ms: taken_ms, .. }) =
         Manifest::read_finished(target).await?;
-    let (mut records, mut end): (Vec<Range<u64>>, Checkpoint) = Default::default();
+    let (mut contents, mut end): (Contents, Checkpoint) = Default::default();
     for info in &chunks {
         let chunk = info.read(target).await?;
         if chunk.before.next_index() <= end.next_index() && chunk.before != end {
             let what = "it does not follow the chunk before it".to_owned();
             return Err(Error::Damaged { file: target.shown(&info.file), what });
         }
-        let (start, next) = (info.before.offset, info.after.offset);
-        match records.last_mut() {
-            Some(last) if last.end == start => last.end = next,
-            _ => records.push(start..next),
-        }
+        contents.add(&chunk);
         end = chunk.after;
     }
     let bytes = chunks.iter().map(|chunk| chunk.bytes).sum();
-    Ok(Verified { cluster_id, taken_ms, records, chunks: chunks.len(), bytes })
+    let missed_records =
+        chunks.windows(2).map(|pair| pair[1].before.records.saturating_sub(pair[0].after.records)).sum();
+    Ok(Verified {
+        cluster_id,
+        taken_ms,
+        topics: contents.topics(&end.state),
+        missed_records,
+        chunks: chunks.len(),
+        bytes,
+    })
+}
+
+/// What the chunks so far have.
+#[derive(Default)]
+struct Contents {
+    /// Each topic as it was last seen, and the time of its deletion.
+    topics: BTreeMap<TopicId, (TopicInfo, Option<u64>)>,
+    records: BTreeMap<PartitionId, Vec<Range<u64>>>,
+}
+
+impl Contents {
+    fn add(&mut self, chunk: &Chunk) {
+        for (entry, outcome) in chunk.outcomes() {
+            match outcome {
+                Outcome::Appended { first_offset, count } => {
+                    let partition = Append::inspect(&entry.payload).expect("the fold has decoded it").partition;
+                    let (ranges, next) = (self.records.entry(partition).or_default(), first_offset + u64::from(count));
+                    match ranges.last_mut() {
+                        Some(last) if last.end == first_offset => last.end = next,
+                        _ => ranges.push(first_offset..next),
+                    }
+                }
+                // If the topic is gone after this chunk, its last change was its deletion.
+                Outcome::Topic(topic) => {
+                    self.topics.insert(topic.id, (*topic, Some(entry.time_ms)));
+                }
+                _ => {}
+            }
+        }
+        self.topics.extend(chunk.after.state.topics.infos().into_iter().map(|topic| (topic.id, (topic, None))));
+    }
+
+    fn topics(self, end: &State) -> Vec<VerifiedTopic> {
+        let Contents { topics, mut records } = self;
+        let verified = topics.into_values().map(|(topic, deleted_ms)| VerifiedTopic {
+            id: topic.id,
+            is_deleted: end.topics.find(&topic.name) != Some(topic.id),
+            deleted_ms,
+            partitions: topic.partitions.iter().map(|it| records.remove(&it.id).unwrap_or_default()).collect(),
+            name: topic.name,
+        });
+        let mut verified: Vec<VerifiedTopic> = verified.collect();
+        verified.sort_by(|one, other| one.name.cmp(&other.name));
+        verified
+    }
 }

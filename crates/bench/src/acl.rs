@@ -10,13 +10,13 @@ use std::time::Instant;
 
 /// Clients with a rule of their own for each action.
 const CLIENTS: usize = 100;
-const LOGS: usize = 10;
+const TOPICS: usize = 10;
 const ROUNDS: usize = 5;
 const CHECKS_PER_ROUND: usize = 1_000_000;
 
 pub fn run() -> Result<ExitCode, BenchError> {
     let clients: Vec<Identity> = (0..CLIENTS).map(|client| Identity::new(&format!("client-{client}"))).collect();
-    let logs: Vec<String> = (0..LOGS).map(|log| format!("log-{log}")).collect();
+    let topics: Vec<String> = (0..TOPICS).map(|topic| format!("topic-{topic}")).collect();
     let rule = |client: &Identity| format!("p, {client}, *, produce\np, {client}, *, consume\n");
     let policy: String = clients.iter().map(rule).collect();
     let (mut new, mut repeated) = (Vec::new(), Vec::new());
@@ -24,15 +24,15 @@ pub fn run() -> Result<ExitCode, BenchError> {
         // A new list remembers nothing.
         let acl = Acl::new(MODEL, &policy).expect("the model and the policy are valid");
         let check = |nth: usize| {
-            let (client, log) = (&clients[nth % CLIENTS], &logs[nth / CLIENTS % LOGS]);
-            assert!(acl.allows(black_box(client), Action::Produce, black_box(log)));
+            let (client, topic) = (&clients[nth % CLIENTS], &topics[nth / CLIENTS % TOPICS]);
+            assert!(acl.allows(black_box(client), Action::Produce, black_box(topic)));
         };
         let us_each = |checks: usize| {
             let began = Instant::now();
             (0..checks).for_each(check);
             began.elapsed().as_secs_f64() * 1e6 / checks as f64
         };
-        new.push(us_each(CLIENTS * LOGS));
+        new.push(us_each(CLIENTS * TOPICS));
         repeated.push(us_each(CHECKS_PER_ROUND));
     }
     let aims = [
@@ -41,7 +41,7 @@ pub fn run() -> Result<ExitCode, BenchError> {
             wanted: Wanted::AtMost(1.0),
             values: repeated,
         },
-        Aim { what: "the first check of a client and a log, us".to_owned(), wanted: Wanted::Nothing, values: new },
+        Aim { what: "the first check of a client and a topic, us".to_owned(), wanted: Wanted::Nothing, values: new },
     ];
     print!("{}", table::aims(&aims));
     Ok(if aims.iter().all(Aim::is_met) { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -19,6 +19,8 @@ pub enum Command {
     Run(Run),
     /// Measures clusters of three nodes: seedlog, etcd and NATS, and a single Redis
     Peers(Peers),
+    /// Measures what many partitions, idle topics and waiting tails cost one node
+    Topics(Topics),
     /// Counts the instructions that a node executes per record, with callgrind, and compares them with the stored
     /// counts
     Quick(Quick),
@@ -111,6 +113,29 @@ pub struct Peers {
     /// Also writes the tables to this file, between its lines `<!-- ci/bench peers -->` and `<!-- end -->`
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub struct Topics {
+    /// The program `seedlog`
+    #[arg(long, value_name = "FILE")]
+    pub seedlog: PathBuf,
+
+    /// The directory for all files: on a real disk, not on tmpfs
+    #[arg(long, value_name = "DIR")]
+    pub dir: PathBuf,
+
+    /// How many rounds to measure
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub rounds: u32,
+
+    /// How long each measurement of a round takes
+    #[arg(long, value_name = "SECS", default_value = "1", value_parser = seconds)]
+    pub seconds: Duration,
+
+    /// Exits with an error if an aim is missed
+    #[arg(long)]
+    pub strict: bool,
 }
 
 #[derive(Debug, Args)]

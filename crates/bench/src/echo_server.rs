@@ -7,6 +7,7 @@ use futures_util::{Stream, StreamExt, stream};
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
+    RegisterProducerRequest, RegisterProducerResponse,
 };
 use std::io::Write as _;
 use std::pin::Pin;
@@ -101,6 +102,13 @@ impl Log for Echo {
             Ok(ConsumeResponse { records: vec![record.clone(); max_records as usize], ..Default::default() })
         });
         Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn register_producer(
+        &self,
+        _: Request<RegisterProducerRequest>,
+    ) -> Result<Response<RegisterProducerResponse>, Status> {
+        Err(Status::unimplemented("not measured"))
     }
 
     async fn get_servers(&self, _: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {

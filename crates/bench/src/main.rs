@@ -27,6 +27,8 @@ mod quick;
 mod redis_client;
 mod rounds;
 mod table;
+mod topics;
+mod topics_client;
 
 use args::{Cli, Command};
 use clap::Parser;
@@ -38,6 +40,7 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(args) => rounds::run(&args),
         Command::Peers(args) => peers::run(&args),
+        Command::Topics(args) => topics::run(&args),
         Command::Quick(args) => quick::run(&args),
         Command::Acl => acl::run(),
         Command::EchoServer => echo_server::run().map(|()| ExitCode::SUCCESS),

@@ -16,6 +16,7 @@ To try it, start a node in one terminal and use it from another:
   seedlog produce access.log                     appends each line as a record
   seedlog consume --from 10 -n 5                 prints five records, starting at offset 10
   seedlog consume --follow | grep ERROR          prints all records, then waits for new ones
+  seedlog produce -t orders -m paid              appends a record to the topic orders
   seedlog status                                 prints a table of the cluster's nodes
 
 To run it as a service:
@@ -67,7 +68,7 @@ pub enum Command {
     Status(crate::status::Status),
     /// Find the problems of a cluster or a node, and suggest fixes
     Doctor(crate::doctor::Doctor),
-    /// Describe, trim or fence a topic, or set its retention
+    /// Create, list, describe, change or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
     /// List and change the nodes of the cluster, and its leader
@@ -82,7 +83,7 @@ pub enum Command {
     /// Collect what a bug report needs, or print traces
     #[command(subcommand)]
     Debug(DebugCommand),
-    /// Copy the log of another cluster into this one
+    /// Copy the topics of another cluster into this one
     Mirror(crate::mirror::Mirror),
     /// Create and show certificates, keys and policy files
     Certs(crate::certs::Certs),
@@ -100,14 +101,20 @@ pub enum Command {
 
 #[derive(Debug, Subcommand)]
 pub enum TopicCommand {
-    /// Print a topic's offsets, size and settings
-    Describe(crate::topic::Describe),
-    /// Set the maximum age and size of a topic
-    Set(crate::topic::Retention),
+    /// Create a topic
+    Create(crate::topic::settings::Create),
+    /// List the topics with their sizes
+    List(crate::topic::show::List),
+    /// Print a topic's settings, and the offsets of its partitions
+    Describe(crate::topic::show::Describe),
+    /// Change a topic's retention or partitions, or make it writable
+    Set(crate::topic::settings::Set),
     /// Delete the records before an offset
-    Trim(crate::topic::Trim),
+    Trim(crate::topic::delete::Trim),
     /// Refuse records from producers that were replaced
-    Fence(crate::topic::Fence),
+    Fence(crate::topic::settings::Fence),
+    /// Delete a topic with all its records
+    Delete(crate::topic::delete::Delete),
 }
 
 #[derive(Debug, Subcommand)]

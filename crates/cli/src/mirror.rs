@@ -2,12 +2,12 @@
 
 use crate::connect::{ADDR, DEFAULT_ADDR, server_addr};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::output::{self, Output, counted};
 use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use seedlog_client::mirror::{self, MirrorError, MirrorOptions, News, Progress, Standing};
+use seedlog_client::mirror::{self, MirrorError, MirrorOptions, News, PartitionStanding, Progress, Standing};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
@@ -24,13 +24,13 @@ const TROUBLE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The mirror keeps no state of its own: the destination knows how far the copy is. You can stop or kill the
-mirror and start it again on any machine; no record is copied twice. Key, headers, timestamp and type of a
-record stay the same. The record gets a new offset; its old offset is in its origins (`consume --json`).
-A cluster cannot be mirrored into itself, nor back to the cluster that its records come from.
+Each record keeps its topic, its partition and its offset. The mirror keeps no state of its own: you can stop or
+kill it and start it again on any machine, and no record is copied twice. Other programs cannot write to a copy
+until `seedlog topic set NAME --writable`. Trims, retention and deletions of topics are not copied.
 
 Examples:
   seedlog mirror --from eu-1:8400,eu-2:8400 --addr us-1:8400,us-2:8400
+  seedlog mirror --from eu-1:8400 --addr us-1:8400 -t orders   copies only this topic
   seedlog mirror --from old:8400 --addr new:8400 --once        copies the present records, then ends
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
 pub struct Mirror {
@@ -46,6 +46,10 @@ pub struct Mirror {
     #[command(flatten)]
     pub tls: Tls,
 
+    /// The topics to copy, separated by commas [default: all, also future ones]
+    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::topic::name)]
+    pub topics: Vec<String>,
+
     /// Copy nothing; print how far the copy is
     #[arg(long)]
     pub status: bool,
@@ -54,17 +58,14 @@ pub struct Mirror {
     #[arg(long, conflicts_with = "status")]
     pub once: bool,
 
-    /// Start at this offset of the source, if no record of the source was copied before
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub start_at: u64,
-
-    /// Continue at this offset of the source, if the destination no longer knows how far the copy is
-    #[arg(long, value_name = "N")]
-    pub resume_at: Option<u64>,
-
-    /// Skip records that the source deleted before they were copied; without this flag they are an error
-    #[arg(long)]
+    /// Skip records that the source deleted before they were copied. This deletes the older records of their partition
+    /// at the destination, because offsets have no gaps
+    #[arg(long, conflicts_with = "status")]
     pub skip_trimmed: bool,
+
+    /// Do not ask before --skip-trimmed deletes records
+    #[arg(long, short, requires = "skip_trimmed")]
+    pub yes: bool,
 
     /// Stop when the fencing token of the destination is higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N")]
@@ -77,8 +78,7 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
         .map_err(|error| Failure::usage(format!("--from: {error}")))?;
     let destination = Cluster::connect_with(&args.addr, options)?;
     let options = MirrorOptions {
-        start_at: args.start_at,
-        resume_at: args.resume_at,
+        topics: args.topics,
         skip_trimmed: args.skip_trimmed,
         ends_at_end: args.once,
         fencing_token: args.fencing_token,
@@ -88,6 +88,9 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     if args.status {
         let standing = mirror.standing().await.map_err(failed)?;
         return output::result(format, &standing_json(&standing), &standing_text(&standing));
+    }
+    if args.skip_trimmed && !args.yes {
+        crate::topic::confirm(&deleted_by_skipping(&mirror.standing().await.map_err(failed)?))?;
     }
     let mut signals = Signals::install()?;
     let shown = Shown::new();
@@ -103,12 +106,25 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     summary
 }
 
+fn deleted_by_skipping(standing: &Standing) -> String {
+    let behind = standing.partitions.iter().filter(|partition| partition.trimmed().is_some());
+    let records = counted(behind.map(|it| it.destination.end - it.destination.start).sum(), "record");
+    format!("{records} of the destination now, and all records of each partition that falls behind a trim later")
+}
+
 /// The error, and the flag that helps, if there is one.
 fn failed(error: MirrorError) -> Failure {
     let hint = match &error {
-        MirrorError::Trimmed { .. } => "; see --skip-trimmed, and --start-at for a first start",
-        MirrorError::MirroredBack { .. } => "; see --start-at",
-        MirrorError::PositionLost { .. } => "; see --resume-at",
+        MirrorError::Trimmed { .. } => "; see --skip-trimmed",
+        MirrorError::SourceIsShorter { .. }
+        | MirrorError::Diverged { .. }
+        | MirrorError::TopicReplaced { .. }
+        | MirrorError::OtherSource { .. }
+        | MirrorError::Writable { .. }
+        | MirrorError::MorePartitions { .. } => {
+            "; name the other topics with --topic, or use a destination without this topic's records"
+        }
+        MirrorError::MirroredBack { .. } => "; name the other topics with --topic",
         MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits, and --fencing-token",
         _ => "",
     };
@@ -118,25 +134,31 @@ fn failed(error: MirrorError) -> Failure {
 /// Logs the mirror's news; the same error only every `TROUBLE_EVERY`.
 fn log() -> impl FnMut(News) + Send {
     let mut last: Option<(MirrorError, Instant)> = None;
+    let mut is_announced = false;
     move |news| match news {
-        News::Began(Standing { source_id, destination_id, position, source_range, .. }) => {
-            last = None;
-            tracing::info!(
-                "mirroring {source_id} into {destination_id} from offset {}; the source has {}..{}",
-                position.max(source_range.start),
-                source_range.start,
-                source_range.end
+        News::Began(standing) => {
+            let Standing { source_id, destination_id, partitions } = &standing;
+            let (partitions, lag) = (counted(partitions.len() as u64, "partition"), standing.lag());
+            if !std::mem::replace(&mut is_announced, true) {
+                tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
+            }
+        }
+        News::Skipped { topic, partition, trimmed } => {
+            tracing::warn!(
+                topic,
+                partition,
+                "skipping offsets {trimmed:?}: the source deleted them before they were copied"
             );
         }
-        News::Skipped { trimmed } => {
-            tracing::warn!("skipped offsets {trimmed:?}: the source deleted them before they were copied")
+        News::SourceDeleted { topic } => {
+            tracing::warn!("the source no longer lists the topic {topic:?}; the destination keeps its copy");
         }
         News::Trouble { error } => {
             let now = clock::now();
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);
             if is_new {
                 tracing::warn!("{error}; trying again");
-                last = Some((error, now));
+                (last, is_announced) = (Some((error, now)), false);
             }
         }
     }
@@ -165,61 +187,55 @@ impl Shown {
             self.bar.tick();
             if self.bar.is_hidden() && clock::now() >= logged + LOGGED_EVERY {
                 logged = clock::now();
-                tracing::info!(
-                    position = progress.position,
-                    source_end = progress.source_end,
-                    lag = progress.lag(),
-                    copied = progress.copied,
-                    "mirroring"
-                );
+                tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring");
             }
         }
     }
 }
 
 fn progress_text(progress: &Progress) -> String {
-    let number = |number: Option<u64>| number.map_or_else(|| "?".to_owned(), |number| number.to_string());
-    let Progress { position, source_end, copied } = progress;
-    let (position, source_end, lag) = (number(*position), number(*source_end), number(progress.lag()));
-    format!("at offset {position} of {source_end}, lag {lag}, {copied} copied")
+    let lag = progress.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string());
+    format!("{} copied, lag {lag}", counted(progress.copied, "record"))
 }
 
 /// Null stands for an unknown value.
 fn progress_json(progress: &Progress) -> Value {
-    json!({
-        "position": progress.position,
-        "source_end": progress.source_end,
-        "lag": progress.lag(),
-        "copied": progress.copied,
-    })
+    json!({ "lag": progress.lag, "copied": progress.copied })
 }
 
 fn standing_json(standing: &Standing) -> Value {
+    let partition = |it: &PartitionStanding| {
+        json!({
+            "topic": it.topic,
+            "partition": it.partition,
+            "position": it.destination.end,
+            "source_first": it.source.start,
+            "source_end": it.source.end,
+            "lag": it.lag(),
+            "trimmed": it.trimmed().map(|trimmed| [trimmed.start, trimmed.end]),
+        })
+    };
     json!({
         "source_id": standing.source_id,
         "destination_id": standing.destination_id,
-        "position": standing.position,
-        "source_first": standing.source_range.start,
-        "source_end": standing.source_range.end,
         "lag": standing.lag(),
-        "trimmed": standing.trimmed().map(|trimmed| [trimmed.start, trimmed.end]),
+        "partitions": standing.partitions.iter().map(partition).collect::<Vec<_>>(),
     })
 }
 
+/// Names only the partitions whose copy is not complete.
 fn standing_text(standing: &Standing) -> String {
-    let Standing { source_id, destination_id, position, source_range, .. } = standing;
-    let trimmed = standing.trimmed().map(|trimmed| {
-        let count = trimmed.end - trimmed.start;
-        format!("{}..{} ({count} records) before they were copied", trimmed.start, trimmed.end)
-    });
-    let rows = [
-        ("source", source_id.clone()),
-        ("destination", destination_id.clone()),
-        ("position", position.to_string()),
-        ("source has", format!("{}..{}", source_range.start, source_range.end)),
-        ("lag", format!("{} records", standing.lag())),
-        ("trimmed", trimmed.unwrap_or_else(|| "no records that were not copied".to_owned())),
+    let mut rows = vec![
+        ("source", standing.source_id.clone()),
+        ("destination", standing.destination_id.clone()),
+        ("partitions", standing.partitions.len().to_string()),
+        ("lag", counted(standing.lag(), "record")),
     ];
+    for it in standing.partitions.iter().filter(|it| it.destination.end < it.source.end) {
+        let name = format!("{}, partition {}", it.topic, it.partition);
+        rows.push(("behind", format!("{name}: at offset {} of {}", it.destination.end, it.source.end)));
+        rows.extend(it.trimmed().map(|trimmed| ("trimmed", format!("{name}: {trimmed:?}, before they were copied"))));
+    }
     rows.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect()
 }
 
@@ -228,19 +244,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_progress_shows_unknown_offsets_as_question_marks() {
-        let progress = Progress { position: Some(3), source_end: Some(10), copied: 2 };
-        assert_eq!(progress_text(&progress), "at offset 3 of 10, lag 7, 2 copied");
-        assert_eq!(progress_text(&Progress::default()), "at offset ? of ?, lag ?, 0 copied");
+    fn the_progress_shows_an_unknown_lag_as_a_question_mark() {
+        assert_eq!(progress_text(&Progress { lag: Some(7), copied: 2 }), "2 records copied, lag 7");
+        assert_eq!(progress_text(&Progress::default()), "0 records copied, lag ?");
         assert_eq!(progress_json(&Progress::default())["lag"], Value::Null);
     }
 
     #[test]
     fn the_standing_names_the_trimmed_offsets() {
-        let (source_id, destination_id) = ("a".into(), "b".into());
-        let standing = Standing { source_id, destination_id, position: 2, known_end: 0, source_range: 5..9 };
-        assert!(standing_text(&standing).contains("2..5 (3 records)"), "{}", standing_text(&standing));
-        assert_eq!(standing_json(&standing)["trimmed"], json!([2, 5]));
+        let partitions = vec![PartitionStanding { topic: "t".into(), partition: 1, source: 5..9, destination: 0..2 }];
+        let standing = Standing { source_id: "a".into(), destination_id: "b".into(), partitions };
+        assert!(standing_text(&standing).contains("t, partition 1: 2..5"), "{}", standing_text(&standing));
         assert_eq!(standing_json(&standing)["lag"], 4);
     }
 }

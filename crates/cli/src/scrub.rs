@@ -30,7 +30,7 @@ pub async fn run(args: Scrub, format: Output) -> Result<ExitCode, Failure> {
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
     // The size on disk includes preallocated space, so the bar may end a little early.
-    let bar = ProgressBar::new(client.describe().await.map_err(failed)?.bytes);
+    let bar = ProgressBar::new(client.list_topics().await.map_err(failed)?.bytes);
     let style = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
     bar.set_style(style.expect("the template is constant"));
     let scrubbed = client.scrub(|seen| {

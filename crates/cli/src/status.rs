@@ -9,7 +9,7 @@ use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
-use seedlog_client::{Client, Dialer, Error, GetServersResponse, Gossip, Liveness, Options, Server};
+use seedlog_client::{Client, Dialer, Error, GetServersResponse, Gossip, HeldBack, Liveness, Options, Server};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,13 +28,16 @@ members are ready; the exit code is then 0 if gossip hears them.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
            a node that the cluster knows by gossip only, for example because the node was removed
-OFFSETS    the records that the node has: first offset..next offset
+RECORDS    the records that the node has, in all topics
 LAG        entries of the leader's log that the node does not have yet, as far as the leader knows
 LEVEL      the cluster's feature level, and the newest one that the node supports: see
            `seedlog cluster raise-level`
 FREE       free space on the node's disk
 STATE      whether the node has answered this command and is ready; for a node with a problem
            also what gossip reports
+
+All topics share the segments of one log, and a node removes only its oldest segments. If old records keep much
+space of deleted records in use, the command names their topics below the table.
 
 `seedlog cluster nodes` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
 list `members`, which has more values; null stands for an unknown value.
@@ -71,7 +74,9 @@ pub async fn run(args: Status, format: Output) -> Result<ExitCode, Failure> {
     let shown: Vec<Value> = members.iter().map(as_json).collect();
     let (is_well, verdict) = verdict(&members);
     let json = json!({ "is_well": is_well, "verdict": verdict, "members": shown });
-    output::result(format, &json, &format!("{verdict}\n\n{}", as_text(&members)))?;
+    let held = held_back(&members)
+        .map_or_else(String::new, |what| format!("\nSpace is held back: {what}.\nWhat to do: {FREE_SPACE}.\n"));
+    output::result(format, &json, &format!("{verdict}\n\n{}{held}", as_text(&members)))?;
     for warning in members.iter().filter_map(|member| slow_disk(member, &members)) {
         eprintln!("seedlog: {warning}");
     }
@@ -297,6 +302,24 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
     })
 }
 
+/// What to do about [`held_back`].
+const FREE_SPACE: &str = "delete the oldest records with `seedlog topic trim` or `seedlog topic set --max-age`";
+
+/// Says which topics keep the space of deleted records in use, if a member reports this.
+fn held_back(members: &[Member]) -> Option<String> {
+    const NAMES_MAX: usize = 10;
+    let own = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
+    let HeldBack { bytes, topics } = own.filter_map(|own| own.held_back.as_ref()).max_by_key(|held| held.bytes)?;
+    let topics = match topics.len() {
+        0 => "topics that you may not use".to_owned(),
+        1 => format!("the topic {}", topics[0]),
+        2..=NAMES_MAX => format!("the topics {}", topics.join(", ")),
+        all => format!("the topics {} and {} more", topics[..NAMES_MAX].join(", "), all - NAMES_MAX),
+    };
+    let bytes = DecimalBytes(*bytes);
+    Some(format!("deleted records take about {bytes}, because the oldest segment has records of {topics}"))
+}
+
 pub fn as_text(members: &[Member]) -> String {
     let row = |member: &Member| {
         let own = member.own.as_ref().ok();
@@ -304,7 +327,7 @@ pub fn as_text(members: &[Member]) -> String {
             member.name(),
             member.role.to_owned(),
             member.listed.rpc_addr.clone(),
-            or_dash(own.map(|own| format!("{}..{}", own.first_offset, own.next_offset))),
+            or_dash(own.map(|own| own.kept_records)),
             or_dash(member.lag),
             member.level(),
             or_dash(own.and_then(|own| own.disk_free_bytes).map(DecimalBytes)),
@@ -312,7 +335,7 @@ pub fn as_text(members: &[Member]) -> String {
             member.state(),
         ]
     };
-    let head = ["NAME", "ROLE", "ADDRESS", "OFFSETS", "LAG", "LEVEL", "FREE", "VERSION", "STATE"];
+    let head = ["NAME", "ROLE", "ADDRESS", "RECORDS", "LAG", "LEVEL", "FREE", "VERSION", "STATE"];
     table(head, &members.iter().map(row).collect::<Vec<_>>())
 }
 
@@ -321,6 +344,7 @@ fn as_json(member: &Member) -> Value {
     let (listed, own) = (&member.listed, member.own.as_ref().ok());
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
+    let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics });
     json!({
         "id": listed.id,
         "name": listed.name,
@@ -335,8 +359,9 @@ fn as_json(member: &Member) -> Value {
         "matched_index": listed.matched_index,
         "lag": member.lag,
         "term": own.map(|own| own.term),
-        "first_offset": own.map(|own| own.first_offset),
-        "next_offset": own.map(|own| own.next_offset),
+        "kept_records": own.map(|own| own.kept_records),
+        "appended_records": own.map(|own| own.appended_records),
+        "held_back": own.and_then(|own| own.held_back.as_ref()).map(held),
         "last_index": own.map(|own| own.last_index),
         "committed_index": own.map(|own| own.committed_index),
         "applied_index": own.map(|own| own.applied_index),
@@ -370,12 +395,12 @@ pub mod tests {
 
     /// As the server lists itself.
     fn own(id: &str, role: Role, term: u64, last_index: u64) -> Server {
-        let (version, next_offset, disk_free_bytes) = ("0.1.0".to_owned(), 100, Some(7_500_000_000));
+        let (version, kept_records, disk_free_bytes) = ("0.1.0".to_owned(), 100, Some(7_500_000_000));
         Server {
             version,
             disk_free_bytes,
             term,
-            next_offset,
+            kept_records,
             last_index,
             committed_index: 8,
             applied_index: 8,
@@ -417,9 +442,9 @@ pub mod tests {
     #[test]
     fn each_node_is_shown_with_its_own_numbers_and_unknown_ones_are_a_dash() {
         let wanted = "\
-NAME    ROLE        ADDRESS        OFFSETS  LAG  LEVEL   FREE     VERSION  STATE
-node-1  leader      10.0.0.1:8400  0..100   0    1 of 2  7.50 GB  0.1.0    ready
-node-2  voter       10.0.0.2:8400  0..100   2    1 of 2  7.50 GB  0.1.0    ready
+NAME    ROLE        ADDRESS        RECORDS  LAG  LEVEL   FREE     VERSION  STATE
+node-1  leader      10.0.0.1:8400  100      0    1 of 2  7.50 GB  0.1.0    ready
+node-2  voter       10.0.0.2:8400  100      2    1 of 2  7.50 GB  0.1.0    ready
 node-3  learner     10.0.0.3:8400  -        8    1       -        -        unreachable (gossip: dead for 2h)
 node-4  non-member  10.0.0.4:8400  -        -    -       -        -        unreachable (gossip: left for 900ms)
 node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits for a cluster (gossip: alive)

@@ -1,5 +1,6 @@
 //! `seedlog node verify DIR`: checks every byte of a stopped node's data directory and changes nothing.
 
+use crate::backup::report::topics_json;
 use crate::failure::{DAMAGED, Failure};
 use crate::output::{self, Output};
 use crate::stopped;
@@ -113,12 +114,11 @@ fn as_text(report: &Report) -> String {
     for segment in &report.segments {
         let _ = writeln!(
             out,
-            "{}: {} entries from index {}, record offsets {}..{}, {} bytes",
+            "{}: {} entries from index {}, {} records, {} bytes",
             segment.store.display(),
             segment.entries,
             segment.first_index,
-            segment.first_offset,
-            segment.next_offset,
+            segment.records,
             segment.bytes,
         );
     }
@@ -152,18 +152,16 @@ fn as_json(report: &Report) -> Value {
             "file": path(&segment.store),
             "first_index": segment.first_index,
             "entries": segment.entries,
-            "first_offset": segment.first_offset,
-            "next_offset": segment.next_offset,
+            "records": segment.records,
             "bytes": segment.bytes,
         })).collect::<Vec<_>>(),
+        "topics": report.end.as_ref().map(|end| topics_json(&end.topics)),
         "damage": report.damage.iter().map(|damage| json!({
             "file": path(&damage.file),
             "position": damage.position,
             "what": damage.what,
             "first_index": damage.first_index,
             "next_index": damage.next_index,
-            "first_offset": damage.first_offset,
-            "next_offset": damage.next_offset,
         })).collect::<Vec<_>>(),
         "damaged_files": report.damaged_files.iter()
             .map(|(file, what)| json!({"file": path(file), "what": what}))

@@ -1,68 +1,15 @@
-//! Calls that administrate the log and the cluster.
+//! Calls that administrate the servers and the cluster.
 
 use crate::client::{Admin, Client};
 use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, DescribeRequest, DescribeResponse, DiagnoseRequest, DiagnoseResponse, FenceRequest,
-    Fencing, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest, Retention, ScrubRequest,
-    ScrubResponse, SetLogLevelsRequest, SetRetentionRequest, TransferLeaderRequest, TrimRequest,
+    BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, RaiseFeatureLevelRequest, RemoveServerRequest,
+    ReplaceServerRequest, ScrubRequest, ScrubResponse, SetLogLevelsRequest, TransferLeaderRequest,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 
 impl Client {
-    /// Deletes the records before `first_offset`. Returns the new first offset of the log, which is never past its end.
-    ///
-    /// # Errors
-    /// If [`Error::outcome`] is unknown, the records may be deleted. It is safe to repeat the call.
-    pub async fn trim(&self, first_offset: u64) -> Result<u64, Error> {
-        let request = TrimRequest { first_offset, ..TrimRequest::default() };
-        let answer =
-            self.administer(request, |mut admin: Admin, request| async move { admin.trim(request).await }).await?;
-        Ok(answer.first_offset)
-    }
-
-    /// Sets the limits of the log's age and size. The leader deletes whole segments. The default keeps all records.
-    ///
-    /// # Errors
-    /// Those of [`Client::trim`].
-    pub async fn set_retention(&self, retention: Retention) -> Result<(), Error> {
-        let request = SetRetentionRequest { retention: Some(retention), ..SetRetentionRequest::default() };
-        let call = |mut admin: Admin, request| async move { admin.set_retention(request).await };
-        self.administer(request, call).await.map(|_| ())
-    }
-
-    /// Refuses from now on each produce with a lower token, and with `fencing.required` also each produce without a
-    /// token.
-    ///
-    /// # Errors
-    /// [`ApiError::Fenced`](crate::ApiError::Fenced) if the log's token is already higher, and those of
-    /// [`Client::trim`].
-    pub async fn fence(&self, fencing: Fencing) -> Result<(), Error> {
-        let request = FenceRequest { fencing: Some(fencing), ..FenceRequest::default() };
-        let call = |mut admin: Admin, request| async move { admin.fence(request).await };
-        self.administer(request, call).await.map(|_| ())
-    }
-
-    /// Returns the offsets, the size and the settings of the log.
-    ///
-    /// # Errors
-    /// Any [`Error`]. The call changes nothing.
-    pub async fn describe(&self) -> Result<DescribeResponse, Error> {
-        let call = |mut admin: Admin, request| async move { admin.describe(request).await };
-        self.administer(DescribeRequest::default(), call).await
-    }
-
-    /// Like [`Client::describe`], and returns in `producer` what the log knows about the producer with this id.
-    ///
-    /// # Errors
-    /// Those of [`Client::describe`].
-    pub async fn describe_with_producer(&self, id: &str) -> Result<DescribeResponse, Error> {
-        let call = |mut admin: Admin, request| async move { admin.describe(request).await };
-        let request = DescribeRequest { producer_id: id.to_owned(), ..DescribeRequest::default() };
-        self.administer(request, call).await
-    }
-
     /// Makes the server check its whole log and repair damage with entries from its peers. Calls `progress` from time
     /// to time and returns the final result. If the peers are down, the call waits for them.
     ///
@@ -91,7 +38,7 @@ impl Client {
         &self,
         from_index: u64,
     ) -> Result<impl Stream<Item = Result<BackupResponse, Error>> + Send + use<>, Error> {
-        let request = BackupRequest { from_index, ..BackupRequest::default() };
+        let request = BackupRequest { from_index };
         let answers = self.admin.clone().backup(wire(request)?).await?.into_inner();
         Ok(wire_stream(answers).map_err(Error::from))
     }

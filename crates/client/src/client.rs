@@ -4,12 +4,14 @@ use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::produce_stream::{self, ProduceResults, ProduceSender};
 use crate::tail::Tail;
+use crate::target::Target;
 use prost::Message;
 use seedlog_api::LEADER;
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    self, ConsumeRequest, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record, Server,
+    self, ConsumeRequest, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
+    RegisterProducerRequest, Server, StoredBatch,
 };
 use seedlog_records::Compression;
 use seedlog_runtime::clock;
@@ -62,6 +64,7 @@ pub struct Client {
     log: LogClient<Channel>,
     pub(crate) admin: Admin,
     options: Options,
+    pub(crate) target: Target,
     /// Notified when an answer mentions that another server leads.
     hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
@@ -71,12 +74,14 @@ pub struct Client {
 }
 
 /// The offsets of produced records: `first_offset..first_offset + count`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Produced {
     pub first_offset: u64,
     pub count: u32,
     /// The log already had the records: the same producer sent them before with the same sequence.
     pub repeated: bool,
+    pub partition: u32,
+    pub topic_id: u32,
 }
 
 /// Where to start to read.
@@ -102,6 +107,13 @@ pub struct Fetch {
 }
 
 impl Start {
+    pub(crate) fn offset(self) -> Option<u64> {
+        match self {
+            Start::Offset(offset) => Some(offset),
+            _ => None,
+        }
+    }
+
     pub(crate) fn request(self) -> ConsumeRequest {
         let mut request = ConsumeRequest::default();
         let start = match self {
@@ -138,7 +150,7 @@ impl Client {
         let log = LogClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(Client { log, admin, options, hints: None, trace: None, cluster: None })
+        Ok(Client { log, admin, options, target: Target::default(), hints: None, trace: None, cluster: None })
     }
 
     /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
@@ -154,8 +166,24 @@ impl Client {
         Client { cluster: id.and_then(|id| id.parse().ok()), ..self }
     }
 
-    pub(crate) fn with_compression(self, compression: Compression) -> Client {
-        Client { options: Options { compression, ..self.options }, ..self }
+    /// The same client for the topic `name`, without a partition and without a topic id.
+    pub fn topic(&self, name: &str) -> Client {
+        Client { target: Target::named(name), ..self.clone() }
+    }
+
+    /// The same client for one partition of its topic. Reads and conditions need this if the topic has several.
+    pub fn partition(&self, number: u32) -> Client {
+        Client { target: Target { partition: Some(number), ..self.target.clone() }, ..self.clone() }
+    }
+
+    /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
+    /// with this id is deleted, also if a new topic has its name. A server then reads without a question to the leader.
+    pub fn topic_id(&self, id: u32) -> Client {
+        Client { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
+    }
+
+    pub(crate) fn with_target(self, target: Target) -> Client {
+        Client { target, ..self }
     }
 
     /// Adds the expected cluster, and the headers of W3C Trace Context.
@@ -215,17 +243,27 @@ impl Client {
     /// [`ApiError::SequenceTooOld`]: crate::ApiError::SequenceTooOld
     /// [`ApiError::SequenceGap`]: crate::ApiError::SequenceGap
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
-        conditions.check()?;
-        let request = deliverable(produce_request(records, conditions, self.options.compression)?)?;
+        let request = deliverable(self.target.produce(conditions.request(&records, self.options.compression)?))?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
         let answer = within(deadline, self.hinted(log.produce(self.timed(request, deadline)))).await?;
         produced(wire(answer)?)
     }
 
+    /// Returns a new id for [`Conditions::producer`] or [`Resume`](crate::Resume).
+    ///
+    /// # Errors
+    /// Any [`Error`]. It is safe to repeat the call.
+    pub async fn register_producer(&self) -> Result<u64, Error> {
+        let (mut log, deadline) = (self.log.clone(), self.options.response_timeout);
+        let answer =
+            within(deadline, log.register_producer(self.timed(wire(RegisterProducerRequest {})?, deadline))).await?;
+        Ok(wire(answer)?.producer_id)
+    }
+
     /// Reads the record at `offset`.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
-        let request = wire(Start::Offset(offset).request())?;
+        let request = wire(self.target.consume(Start::Offset(offset).request()))?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
         let answer = within(deadline, log.consume(self.timed(request, deadline))).await?;
@@ -237,16 +275,26 @@ impl Client {
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
+        Ok(self.fetched(fetch, false).await?.records)
+    }
+
+    /// Like [`Client::fetch`], but returns whole batches as the log stores them.
+    pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<Vec<StoredBatch>, Error> {
+        Ok(self.fetched(fetch, true).await?.batches)
+    }
+
+    async fn fetched(&self, fetch: Fetch, batches: bool) -> Result<v1::ConsumeResponse, Error> {
         let request = wire(ConsumeRequest {
             max_records: fetch.records_max.max(1),
             max_bytes: fetch.bytes_max,
             wait_ms: u32::try_from(fetch.wait.as_millis()).unwrap_or(u32::MAX),
-            ..fetch.start.request()
+            batches,
+            ..self.target.consume(fetch.start.request())
         })?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout + fetch.wait;
         let answer = within(deadline, log.consume(self.timed(request, deadline))).await?;
-        Ok(wire(answer)?.records)
+        Ok(wire(answer)?)
     }
 
     /// Reads all records from `start` on, and then new records, until the connection is lost.
@@ -254,7 +302,7 @@ impl Client {
         let request = wire(ConsumeRequest {
             max_records: self.options.tail_records_max.max(1),
             batches: true,
-            ..start.request()
+            ..self.target.consume(start.request())
         })?;
         let mut log = self.log.clone();
         // The server gets no deadline, because it would apply the deadline to the whole stream.
@@ -266,7 +314,8 @@ impl Client {
     /// request; the results then end after the last answer.
     pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
         let mut log = self.log.clone();
-        let (sender, requests, results) = produce_stream::requests(&self.options, self.trace.clone());
+        let (sender, requests, results) =
+            produce_stream::requests(&self.options, self.target.clone(), self.trace.clone());
         let answers =
             within(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await?;
         Ok((sender, results.answered_by(answers)))
@@ -313,18 +362,6 @@ async fn within<A>(deadline: Duration, call: impl Future<Output = Result<Respons
     Ok(answer?.into_inner())
 }
 
-pub(crate) fn produce_request(
-    records: Vec<Record>,
-    conditions: &Conditions,
-    codec: Compression,
-) -> Result<ProduceRequest, Error> {
-    if records.is_empty() {
-        return Ok(conditions.request());
-    }
-    let batch = seedlog_api::encode(&records, clock::wall_ms(), codec).map_err(Error::Server)?;
-    Ok(ProduceRequest { batch: batch.bytes().clone(), ..conditions.request() })
-}
-
 /// Encodes the request, unless it is too large to be sent.
 pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Error> {
     let bytes = request.encoded_len();
@@ -337,7 +374,13 @@ pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Err
 pub(crate) fn produced(answer: ProduceResponse) -> Result<Produced, Error> {
     match answer.error {
         Some(error) => Err(error.into()),
-        None => Ok(Produced { first_offset: answer.offset, count: answer.count, repeated: answer.repeated }),
+        None => Ok(Produced {
+            first_offset: answer.offset,
+            count: answer.count,
+            repeated: answer.repeated,
+            partition: answer.partition,
+            topic_id: answer.topic_id,
+        }),
     }
 }
 

@@ -21,9 +21,6 @@ pub enum Error {
     /// The request was not sent.
     #[error("the request has {bytes} bytes, the limit is {max}")]
     RequestTooLarge { bytes: usize, max: usize },
-    /// The request was not sent.
-    #[error("a producer's id has {bytes} bytes, it must have 1 to {max}")]
-    BadProducerId { bytes: usize, max: usize },
     /// The stream ended before the answer to this request.
     #[error("the stream ended before the answer: {why}")]
     StreamBroken { why: String },
@@ -39,6 +36,13 @@ pub enum Error {
     /// The last try wrote nothing, but an earlier try may have written the records.
     #[error("the records may be in the log: several tries failed, the last one with: {last}")]
     Unsettled { last: Box<Error> },
+    /// The partition has another record at the offset of a tail's last record, or ends before it. The tail continues
+    /// only after a `seek`.
+    #[error(
+        "the partition has lost the record that was read at offset {offset}, so its next records belong to another \
+         history; a data directory may have been replaced with an earlier copy"
+    )]
+    OtherHistory { offset: u64 },
 }
 
 /// Whether the records of a failed produce are in the log.
@@ -55,11 +59,9 @@ impl Error {
     pub fn outcome(&self) -> Outcome {
         match self {
             Error::Server(ApiError::OutcomeUnknown | ApiError::Internal { .. }) => Outcome::Unknown,
-            Error::Server(_)
-            | Error::RequestTooLarge { .. }
-            | Error::BadProducerId { .. }
-            | Error::StreamEnded
-            | Error::NoServer { .. } => Outcome::NotWritten,
+            Error::Server(_) | Error::RequestTooLarge { .. } | Error::StreamEnded | Error::NoServer { .. } => {
+                Outcome::NotWritten
+            }
             Error::Status { code, .. } => match code {
                 // The server returns these codes before it handles the records.
                 Code::InvalidArgument | Code::Unimplemented | Code::PermissionDenied | Code::Unauthenticated => {
@@ -71,6 +73,7 @@ impl Error {
             | Error::Deadline { .. }
             | Error::BadAnswer { .. }
             | Error::StreamBroken { .. }
+            | Error::OtherHistory { .. }
             | Error::Unsettled { .. } => Outcome::Unknown,
         }
     }
@@ -107,7 +110,7 @@ impl Error {
             | Error::StreamBroken { .. }
             | Error::StreamEnded
             | Error::NoServer { .. } => true,
-            Error::RequestTooLarge { .. } | Error::BadProducerId { .. } | Error::Unsettled { .. } => false,
+            Error::RequestTooLarge { .. } | Error::Unsettled { .. } | Error::OtherHistory { .. } => false,
         }
     }
 
@@ -156,7 +159,6 @@ mod tests {
             (Error::Server(ApiError::Internal { what: String::new() }), Outcome::Unknown),
             (Error::Deadline { after: Duration::ZERO }, Outcome::Unknown),
             (Error::RequestTooLarge { bytes: 2, max: 1 }, Outcome::NotWritten),
-            (Error::BadProducerId { bytes: 0, max: 1 }, Outcome::NotWritten),
             (Error::StreamEnded, Outcome::NotWritten),
             (Error::StreamBroken { why: String::new() }, Outcome::Unknown),
             (Error::BadAnswer { what: "" }, Outcome::Unknown),

@@ -24,10 +24,12 @@
 //! # }
 //! ```
 //!
+//! A new client addresses the topic `default`. [`Cluster::topic`] and [`Cluster::partition`] address others.
+//!
 //! An application with its own traces gives a client the context of its current span: see [`Cluster::within`].
 //!
 //! Complete programs are in `examples/`: `produce` (exactly once), `pour` (many records at a time), `tail`, `copy` (one
-//! log into another) and `lock` (compare-and-append).
+//! partition into another) and `lock` (compare-and-append).
 
 mod admin;
 mod client;
@@ -37,18 +39,25 @@ mod error;
 pub mod mirror;
 mod produce_stream;
 mod tail;
+mod target;
+mod topics;
 
 pub use client::{Client, Fetch, Options, Produced, Start};
-pub use cluster::{Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions};
-pub use conditions::{Conditions, IN_FLIGHT_MAX, ProducerSequence};
+pub use cluster::{
+    Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
+};
+pub use conditions::Conditions;
 pub use error::{Error, Outcome};
 pub use produce_stream::{ProduceResults, ProduceSender};
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
-    BackupResponse, Certainty, DescribeResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip,
-    Header, Liveness, Origin, Record, RememberedProducer, Retention, Role, ScrubResponse, Server, Setting,
+    BackupResponse, Certainty, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip,
+    Header, HeldBack, ListTopicsResponse, Liveness, Partition, ProducerPosition, Record, Retention, Role,
+    ScrubResponse, Server, Setting, Topic, TopicChange,
 };
-pub use seedlog_records::Compression;
+pub use seedlog_records::{
+    Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_topic_name, partition_of_key,
+};
 pub use seedlog_runtime::rpc::{BadAddress, Dialer};
 pub use seedlog_runtime::tls;
 pub use seedlog_trace::Context as TraceContext;

@@ -1,15 +1,15 @@
 //! A stream of produce requests to one server: many requests can be in flight at the same time.
 
-use crate::client::{Options, Produced, deliverable, produce_request, produced};
+use crate::client::{Options, Produced, deliverable, produced};
 use crate::conditions::Conditions;
 use crate::error::Error;
+use crate::target::Target;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, Record};
 use seedlog_records::Compression;
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::wire;
 use seedlog_trace::Context;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -26,11 +26,7 @@ pub struct ProduceSender {
     /// See [`Options::continue_on_error`].
     continue_on_error: bool,
     compression: Compression,
-    /// A request with a producer id was sent: see [`ProduceSender::first_request_succeeded`].
-    began: bool,
-    in_flight_max: u32,
-    /// A request has succeeded.
-    succeeded: Arc<AtomicBool>,
+    target: Target,
     /// The span to which the next requests belong, and how many they are.
     trace: Option<(Context, u32)>,
 }
@@ -44,7 +40,6 @@ pub struct ProduceResults {
     answers: Streaming<ProduceResponse>,
     sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
     window: Arc<Semaphore>,
-    succeeded: Arc<AtomicBool>,
     response_timeout: Duration,
     /// The request whose answer is next, and the deadline of the answer.
     awaited: Option<(OwnedSemaphorePermit, clock::Instant)>,
@@ -61,6 +56,7 @@ type Received = Result<Option<ProduceResponse>, Status>;
 /// Prepares a stream: the sender, the requests for the transport, and the part that becomes [`ProduceResults`].
 pub(crate) fn requests(
     options: &Options,
+    target: Target,
     trace: Option<Context>,
 ) -> (ProduceSender, ReceiverStream<ProduceRequest>, Unanswered) {
     let in_flight_max = u32::try_from(options.in_flight_max.max(1)).unwrap_or(u32::MAX);
@@ -68,43 +64,27 @@ pub(crate) fn requests(
     let (requests, requested) = mpsc::channel(in_flight_max as usize);
     let (sent, sent_in_order) = mpsc::unbounded_channel();
     let window = Arc::new(Semaphore::new(in_flight_max as usize));
-    let succeeded = Arc::new(AtomicBool::new(false));
-    let unanswered = Unanswered {
-        sent: sent_in_order,
-        window: window.clone(),
-        succeeded: succeeded.clone(),
-        response_timeout: options.response_timeout,
-    };
+    let unanswered =
+        Unanswered { sent: sent_in_order, window: window.clone(), response_timeout: options.response_timeout };
     let (continue_on_error, trace) = (options.continue_on_error, trace.map(|span| (span, TRACED_MAX)));
-    let sender = ProduceSender {
-        requests,
-        sent,
-        window,
-        continue_on_error,
-        compression: options.compression,
-        began: false,
-        in_flight_max,
-        succeeded,
-        trace,
-    };
+    let sender =
+        ProduceSender { requests, sent, window, continue_on_error, compression: options.compression, target, trace };
     (sender, ReceiverStream::new(requested), unanswered)
 }
 
 pub(crate) struct Unanswered {
     sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
     window: Arc<Semaphore>,
-    succeeded: Arc<AtomicBool>,
     response_timeout: Duration,
 }
 
 impl Unanswered {
     pub fn answered_by(self, answers: Streaming<ProduceResponse>) -> ProduceResults {
-        let Unanswered { sent, window, succeeded, response_timeout } = self;
+        let Unanswered { sent, window, response_timeout } = self;
         ProduceResults {
             answers,
             sent,
             window,
-            succeeded,
             response_timeout,
             awaited: None,
             early: None,
@@ -126,19 +106,19 @@ impl ProduceSender {
 
     /// Like [`ProduceSender::send`], but the records are appended only if the conditions hold.
     ///
-    /// With a producer id, the second request waits for the answer to the first, and the stream ends if the first
-    /// fails. The reason: the log accepts any sequence from a producer that it does not know. If it refused the first
-    /// request and accepted the second, the first could never be appended.
-    ///
     /// # Errors
     /// Those of [`ProduceSender::send`].
     pub async fn send_if(&mut self, records: Vec<Record>, conditions: &Conditions) -> Result<(), Error> {
-        conditions.check()?;
-        if conditions.producer.is_some() {
-            self.first_request_succeeded().await?;
-        }
-        let request = produce_request(records, conditions, self.compression)?;
-        let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..request };
+        self.send_request(conditions.request(&records, self.compression)?).await
+    }
+
+    /// Sends the next requests to this partition.
+    pub fn set_partition(&mut self, number: u32) {
+        self.target.partition = Some(number);
+    }
+
+    pub(crate) async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
+        let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.produce(request) };
         if let Some((span, left)) = self.trace.as_mut().filter(|(_, left)| *left > 0) {
             (request.traceparent, request.tracestate) = (span.traceparent(), span.tracestate().to_owned());
             *left -= 1;
@@ -152,23 +132,10 @@ impl ProduceSender {
         slot.send(request);
         Ok(())
     }
-}
 
-impl ProduceSender {
     /// The next request belongs to `span`.
     pub(crate) fn next_within(&mut self, span: Context) {
         self.trace = Some((span, 1));
-    }
-
-    /// Returns at once for the first request. Later requests wait until the first one has succeeded.
-    async fn first_request_succeeded(&mut self) -> Result<(), Error> {
-        if !std::mem::replace(&mut self.began, true) || self.succeeded.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        // All permits are free when no request is unanswered.
-        let answered = self.window.acquire_many(self.in_flight_max).await;
-        let succeeded = answered.is_ok() && self.succeeded.load(Ordering::Acquire);
-        if succeeded { Ok(()) } else { Err(Error::StreamEnded) }
     }
 }
 
@@ -185,10 +152,6 @@ impl ProduceResults {
         }
         let deadline = self.awaited.as_ref().map_or_else(clock::now, |(_, deadline)| *deadline);
         let result = self.answer(deadline).await;
-        if result.is_ok() {
-            // This must be set before the permit is free: see `first_request_succeeded`.
-            self.succeeded.store(true, Ordering::Release);
-        }
         self.awaited = None;
         Some(result)
     }

@@ -2,22 +2,30 @@
 
 use crate::error::Error;
 use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
+use seedlog_records::Batch;
 use seedlog_runtime::rpc::wire;
 use std::collections::VecDeque;
 use tonic::Streaming;
 
-/// The records of a log in order, including future records.
+pub(crate) const UNDECODABLE: Error = Error::BadAnswer { what: "a batch that does not decode" };
+const NO_BATCH: Error = Error::BadAnswer { what: "an answer without a batch" };
+
+/// The records of a partition in order, including future records.
 #[derive(Debug)]
 pub struct Tail {
     answers: Streaming<ConsumeResponse>,
-    /// Each batch is decompressed only when its turn comes.
-    batches: VecDeque<StoredBatch>,
-    received: VecDeque<Record>,
+    pub(crate) received: Received,
+    topic_id: Option<u32>,
 }
 
 impl Tail {
     pub(crate) fn new(answers: Streaming<ConsumeResponse>) -> Tail {
-        Tail { answers, batches: VecDeque::new(), received: VecDeque::new() }
+        Tail { answers, received: Received::default(), topic_id: None }
+    }
+
+    /// The id of the topic, from the first record on. A later stream should name it, so that it reads the same topic.
+    pub fn topic_id(&self) -> Option<u32> {
+        self.topic_id
     }
 
     /// Waits for the next record. Returns `None` when the server ends the stream without an error. Dropping the future
@@ -27,16 +35,8 @@ impl Tail {
     /// The stream has ended. To continue, open a new stream at the offset after the last record.
     pub async fn next(&mut self) -> Option<Result<Record, Error>> {
         loop {
-            if let Some(record) = self.received.pop_front() {
-                return Some(Ok(record));
-            }
-            if let Some(batch) = self.batches.front() {
-                let Ok(records) = batch.decode_records() else {
-                    return Some(Err(Error::BadAnswer { what: "a batch that does not decode" }));
-                };
-                self.received = records.into();
-                self.batches.pop_front();
-                continue;
+            if let Some(record) = self.received.pop() {
+                return Some(record);
             }
             let answer = match self.answers.message().await {
                 Ok(answer) => wire(answer?),
@@ -44,11 +44,50 @@ impl Tail {
             };
             match answer {
                 Ok(answer) if answer.batches.is_empty() => {
-                    return Some(Err(Error::BadAnswer { what: "an answer without a batch" }));
+                    return Some(Err(NO_BATCH));
                 }
-                Ok(answer) => self.batches = answer.batches.into(),
+                Ok(answer) => (self.topic_id, self.received) = (Some(answer.topic_id), Received::new(answer.batches)),
                 Err(status) => return Some(Err(status.into())),
             }
         }
     }
+}
+
+/// The records of one answer. Each batch is decompressed only when its turn comes.
+#[derive(Debug, Default)]
+pub(crate) struct Received {
+    batches: VecDeque<StoredBatch>,
+    pub decoded: std::vec::IntoIter<Record>,
+}
+
+impl Received {
+    pub fn new(batches: Vec<StoredBatch>) -> Received {
+        Received { batches: batches.into(), ..Received::default() }
+    }
+
+    pub fn pop(&mut self) -> Option<Result<Record, Error>> {
+        loop {
+            if let Some(record) = self.decoded.next() {
+                return Some(Ok(record));
+            }
+            let Ok(records) = self.batches.front()?.decode_records() else { return Some(Err(UNDECODABLE)) };
+            self.decoded = records.into_iter();
+            self.batches.pop_front();
+        }
+    }
+}
+
+/// The offset after the batches of an answer.
+///
+/// # Errors
+/// Unless the batches begin at the offset `next`, if it is known, and have no gap.
+pub(crate) fn end_of(batches: &[StoredBatch], mut next: Option<u64>) -> Result<u64, Error> {
+    for stored in batches {
+        let count = Batch::count_of(&stored.batch).map_err(|_| UNDECODABLE)?;
+        if stored.skip >= count || next.is_some_and(|next| next != stored.first_offset + u64::from(stored.skip)) {
+            return Err(Error::BadAnswer { what: "a batch with the wrong offset" });
+        }
+        next = Some(stored.first_offset + u64::from(count));
+    }
+    next.filter(|_| !batches.is_empty()).ok_or(NO_BATCH)
 }

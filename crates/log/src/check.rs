@@ -151,9 +151,7 @@ impl LogFiles {
         let mut state_follows = true;
         for (at, segment) in self.segments.iter().enumerate().rev() {
             scanned[at] = at >= first || !state_follows;
-            // The first frame also says where a segment starts. Only a scan needs the whole state.
-            let is_needed = scanned[at] || segment.store.first_frame.is_none();
-            state_follows = segment.has_state && (!is_needed || segment.state(disk, dir).is_some());
+            state_follows = segment.has_state && (!scanned[at] || segment.state(disk, dir).is_some());
         }
         scanned
     }
@@ -167,8 +165,7 @@ impl LogFiles {
             let first_index = segment.first_index();
             let store = path(dir, first_index, "store");
             let computed = before.take();
-            let first_frame = segment.store.first_frame.as_ref().filter(|_| at > 0 && !to_scan[at]);
-            let is_needed = first_frame.is_none() || computed.is_some();
+            let is_needed = at == 0 || to_scan[at] || computed.is_some();
             let state = if is_needed { segment.state(disk, dir).cloned() } else { None };
             if let (Some(state), Some(computed)) = (&state, &computed)
                 && state != computed
@@ -181,13 +178,7 @@ impl LogFiles {
             let state_before = state.or(computed).or((at == 0).then(Checkpoint::default));
             let next = self.segments.get(at + 1).map(|next| next.first_index());
             let StoreStart { header, bytes: length, .. } = segment.store;
-            let mut info = SegmentInfo::new(first_index, 0, 0, header.salt, length);
-            (info.first_offset, info.time_ms) = match (first_frame, &state_before) {
-                (Some(frame), _) => (frame.first_offset, frame.time_ms),
-                (None, before) => {
-                    before.as_ref().map_or((0, 0), |before| (before.state.next_offset, before.state.time_ms))
-                }
-            };
+            let info = SegmentInfo::new(first_index, header.salt, length);
             let scanned = if to_scan[at] {
                 let bytes = read_store(disk, &store)?;
                 let state_before = state_before.as_ref().expect("it was read, or computed from the segment before");
@@ -214,7 +205,6 @@ impl LogFiles {
                 scanned,
             });
         }
-        put_in_order(&mut segments);
         // Only committed entries are purged.
         committed = committed.max(segments[0].info.first_index.checked_sub(1));
         let last = segments.last().expect("a log has a segment");
@@ -228,8 +218,6 @@ impl LogFiles {
                 what: tail.bad.as_ref().map_or("committed entries are missing", |bad| bad.what),
                 first_index: tail.after.next_index(),
                 next_index: None,
-                first_offset: tail.after.state.next_offset,
-                next_offset: None,
             }));
         }
         Ok(CheckedLog { segments, tail_bytes, committed, torn })
@@ -277,18 +265,6 @@ impl CheckedLog {
         let next = self.committed.map_or(0, |index| index + 1);
         let starts = self.segments.iter().rposition(|segment| segment.info.first_index <= next);
         starts.expect("the first segment starts behind a committed entry")
-    }
-}
-
-/// Offsets and times must not decrease from segment to segment, because reads search them. The frames of a segment that
-/// was not scanned can say anything if their node had a fault.
-fn put_in_order(segments: &mut [CheckedSegment]) {
-    let newest = segments.last().expect("a log has a segment").info;
-    let (mut first_offset, mut time_ms) = (0, 0);
-    for CheckedSegment { info, .. } in segments {
-        first_offset = info.first_offset.min(newest.first_offset).max(first_offset);
-        time_ms = info.time_ms.min(newest.time_ms).max(time_ms);
-        (info.first_offset, info.time_ms) = (first_offset, time_ms);
     }
 }
 

@@ -4,7 +4,7 @@ use crate::identity::Identity;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
     /// The writer opens a new segment before a segment exceeds this size. A single batch that is larger gets a segment
-    /// of its own.
+    /// of its own. At most 4 GiB.
     pub segment_bytes_max: u64,
     /// A segment contains at most this many entries. Each entry takes 16 bytes in the index.
     pub index_rows_max: u32,

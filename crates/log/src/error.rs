@@ -16,23 +16,14 @@ pub struct Damage {
     pub first_index: u64,
     /// Index of the next sound entry, if there is one.
     pub next_index: Option<u64>,
-    /// The damaged records start at this offset or later.
-    pub first_offset: u64,
-    /// The damaged records end before this offset, if a sound batch or segment follows.
-    pub next_offset: Option<u64>,
 }
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at byte {} of {}: ", self.what, self.position, self.file.display())?;
         match self.next_index {
-            Some(next) => write!(f, "entries {}..{next}", self.first_index)?,
-            None => write!(f, "entries {} and after", self.first_index)?,
-        }
-        match self.next_offset {
-            Some(next) if next == self.first_offset => write!(f, ", which contain no records"),
-            Some(next) => write!(f, ", record offsets {}..{next}", self.first_offset),
-            None => write!(f, ", record offsets {} and after", self.first_offset),
+            Some(next) => write!(f, "entries {}..{next}", self.first_index),
+            None => write!(f, "entries {} and after", self.first_index),
         }
     }
 }
@@ -160,6 +151,6 @@ pub enum ReadError {
     Io { path: PathBuf, position: u64, error: std::sync::Arc<io::Error> },
     #[error("entry {index} is purged: the log starts at entry {first_index}")]
     Purged { index: u64, first_index: u64 },
-    #[error("record {offset} is trimmed: the log starts at offset {first_offset}")]
+    #[error("record {offset} is trimmed: the partition starts at offset {first_offset}")]
     Trimmed { offset: u64, first_offset: u64 },
 }

@@ -1,56 +1,103 @@
-//! Where a size limit cuts the log. Only entries that appended records count: a refused batch evicts nothing.
+//! Where the limits of a topic cut a partition, and which segments no partition needs. Only entries that appended
+//! records count: a refused batch evicts nothing.
+//!
+//! The callers pass the state after a committed entry, and the index of this entry. Later segments do not count, because
+//! a truncation may remove them.
 
 use crate::error::ReadError;
+use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
-use crate::segments::SegmentInfo;
-use std::num::NonZeroU64;
+use crate::state::checkpoint::Checkpoint;
+use crate::state::partition::PartitionState;
+use crate::state::topics::Topics;
+use std::collections::BTreeSet;
+
+/// Dead entries that stay on the disk, because they share segments with records, or come after such segments.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldBack {
+    /// An estimate: see [`PartitionState::kept_bytes`].
+    pub bytes: u64,
+    /// The topics with records in the oldest segment, sorted.
+    pub topics: Vec<String>,
+}
 
 impl Reader {
-    /// The offset up to which retention allows a trim: `aged_offset`, or more if the entries with records exceed
-    /// `bytes_max` bytes (0 means no limit). For the size, only whole segments go, and never the newest one.
+    /// The offset up to which a size limit trims the partition. It is the start of a segment: the oldest one that leaves
+    /// at most `bytes_max` bytes. If that leaves less than half of them, it is the segment before, so that the newest
+    /// records do not go when their segment closes.
     ///
     /// # Errors
-    /// If the files of a segment cannot be opened.
-    pub fn retention_point(&self, bytes_max: u64, aged_offset: u64) -> Result<u64, ReadError> {
-        if bytes_max == 0 || self.bytes()? <= bytes_max {
-            return Ok(aged_offset);
-        }
-        let table = self.segments.table();
-        let (mut bytes, mut counted) = (self.record_bytes(&table.segments[table.segments.len() - 1])?, Vec::new());
-        let mut point = aged_offset;
-        for pair in table.segments.windows(2).rev() {
-            let closed = pair[0]
-                .record_bytes
-                .map_or_else(|| self.record_bytes(&pair[0]), |bytes| Ok(bytes.get()))?
-                .min(pair[0].bytes);
-            counted.extend(pair[0].record_bytes.is_none().then_some((pair[0], closed)));
-            bytes += closed;
-            if bytes > bytes_max {
-                point = point.max(pair[1].first_offset);
-                break;
+    /// If an offset table can neither be read nor computed.
+    pub fn size_point(&self, partition: &PartitionState, index: u64, bytes_max: u64) -> Result<u64, ReadError> {
+        let left =
+            |offsets: &OffsetTable| partition.appended_bytes.saturating_sub(offsets.end(partition.id).appended_bytes);
+        self.segments.with_table(|table| {
+            let begun = table.begun_by(index);
+            let too_large = self.segments.count_while(table, begun, 0, |offsets| left(offsets) > bytes_max)?;
+            if too_large == 0 {
+                return Ok(0);
             }
-        }
-        if !counted.is_empty() {
-            self.segments.change(|table| {
-                for (segment, bytes) in counted {
-                    if let Some(at) = table.position(&segment) {
-                        table.segments[at].record_bytes = NonZeroU64::new(bytes.max(1));
-                    }
-                }
-            });
-        }
-        Ok(point)
+            let mut offsets = self.segments.offset_table(table, too_large.min(begun - 1))?;
+            if left(&offsets) < bytes_max.div_ceil(2) {
+                offsets = self.segments.offset_table(table, too_large - 1)?;
+            }
+            Ok(offsets.end(partition.id).next_offset)
+        })
     }
 
-    /// The length of the segment's entries that appended records, according to its index rows.
-    fn record_bytes(&self, info: &SegmentInfo) -> Result<u64, ReadError> {
-        let segment = self.segments.find(|segment| segment.first_index <= info.first_index)?;
-        let Some(segment) = segment.filter(|segment| segment.written() > 0) else { return Ok(0) };
-        // This read also rebuilds rows that are wrong. A damaged entry must not stop the retention.
-        let last = self.header(segment.next_index().saturating_sub(1)).ok().filter(|last| last.count > 0);
-        let rows = (1..segment.written()).map(|row| (segment.index.get(row - 1), segment.index.get(row)));
-        let appended = rows.filter(|(row, next)| row.position > 0 && row.first_offset < next.first_offset);
-        let lengths = appended.map(|(row, next)| next.position.saturating_sub(row.position));
-        Ok(lengths.fold(last.map_or(0, |last| last.frame_length() as u64), u64::saturating_add))
+    /// The offset after the partition's last record in an entry before `aged_index`, or its trim point.
+    ///
+    /// # Errors
+    /// If the segment of this entry, or a later one, is damaged. Damage in older segments does not stop the retention.
+    pub fn age_point(&self, partition: &PartitionState, aged_index: u64) -> Result<u64, ReadError> {
+        let before_segment = self.segments.with_table(|table| match table.find(aged_index) {
+            Some(at) => Ok(self.segments.offset_table(table, at)?.end(partition.id).next_offset),
+            None => Ok(0),
+        })?;
+        let offsets = before_segment.max(partition.first_offset)..partition.next_offset;
+        self.skip_while(partition.id, offsets, |header| header.id.index < aged_index)
     }
+
+    /// The newest checkpoint after which the log can start, so that it still has every record of `topics`, and purges
+    /// only entries up to `committed_index`. `None` if no segment can go.
+    ///
+    /// # Errors
+    /// If a checkpoint can neither be read nor computed from the entries before it.
+    pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
+        let can_begin = |offsets: &OffsetTable| !topics.partitions().any(|it| has_records_before(it, offsets));
+        self.segments.with_table(|table| {
+            let starts = self.segments.count_while(table, table.begun_by(committed_index), 1, can_begin)?;
+            (starts > 1).then(|| self.segments.checkpoint_for_purge(table, starts - 1)).transpose()
+        })
+    }
+
+    /// The first index of the newest segment before which there are only entries up to `index`. Reads no file.
+    pub fn last_boundary(&self, index: u64) -> Option<u64> {
+        let table = self.segments.table();
+        table.segments[..table.begun_by(index)].last().map(|segment| segment.first_index)
+    }
+
+    /// `None` unless the dead entries of closed segments take more than `bytes_min` bytes, and more than the records.
+    ///
+    /// # Errors
+    /// If an offset table can neither be read nor computed.
+    pub fn held_back(&self, topics: &Topics, index: u64, bytes_min: u64) -> Result<Option<HeldBack>, ReadError> {
+        let kept = topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add);
+        self.segments.with_table(|table| {
+            let closed = &table.segments[..table.begun_by(index).saturating_sub(1)];
+            let bytes = closed.iter().map(|segment| segment.bytes).sum::<u64>().saturating_sub(kept);
+            if bytes <= kept.max(bytes_min) {
+                return Ok(None);
+            }
+            let second = self.segments.offset_table(table, 1)?;
+            let needing = topics.partitions().filter(|it| has_records_before(it, &second));
+            let names: BTreeSet<&str> = needing.filter_map(|it| Some(&*topics.get(it.topic)?.name)).collect();
+            Ok((!names.is_empty()).then(|| HeldBack { bytes, topics: names.into_iter().map(str::to_owned).collect() }))
+        })
+    }
+}
+
+/// Whether the partition keeps records from before the segment with this table.
+fn has_records_before(partition: &PartitionState, offsets: &OffsetTable) -> bool {
+    partition.first_offset < offsets.end(partition.id).next_offset
 }

@@ -3,13 +3,13 @@
 
 use crate::config::Config;
 use crate::error::{Damage, ReadError};
+use crate::offset_table::{OffsetTable, OffsetTables};
 use crate::segment::files::{Segment, read_state};
 use crate::segment::name::path;
 use crate::segment::scan::{Scan, scan_file};
 use crate::segment::window::Unreadable;
 use crate::state::checkpoint::Checkpoint;
 use seedlog_runtime::disk::{Disk, OpenMode};
-use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
@@ -17,28 +17,26 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SegmentInfo {
     pub first_index: u64,
-    /// Offset of the first record.
-    pub first_offset: u64,
-    /// All earlier entries were appended at this time or before, and the entries of the segment at this time or later.
-    pub time_ms: u64,
     /// Part of the checksums in the store.
     pub salt: u64,
     /// Length of the store. Only closed segments have a fixed length.
     pub bytes: u64,
-    /// Length of the entries with records in a closed segment, once the retention has counted them. At least 1.
-    pub record_bytes: Option<NonZeroU64>,
     /// Changes when the files of the segment are replaced.
     version: u64,
 }
 
 impl SegmentInfo {
-    pub fn new(first_index: u64, first_offset: u64, time_ms: u64, salt: u64, bytes: u64) -> SegmentInfo {
-        SegmentInfo { first_index, first_offset, time_ms, salt, bytes, record_bytes: None, version: 0 }
+    pub fn new(first_index: u64, salt: u64, bytes: u64) -> SegmentInfo {
+        SegmentInfo { first_index, salt, bytes, version: 0 }
+    }
+
+    fn key(&self) -> (u64, u64) {
+        (self.first_index, self.version)
     }
 
     /// The segment that starts after `before`.
     pub fn after(before: &Checkpoint, salt: u64) -> SegmentInfo {
-        SegmentInfo::new(before.next_index(), before.state.next_offset, before.state.time_ms, salt, 0)
+        SegmentInfo::new(before.next_index(), salt, 0)
     }
 }
 
@@ -76,6 +74,11 @@ impl Table {
         self.segments.partition_point(|segment| segment.first_index <= index).checked_sub(1)
     }
 
+    /// The number of segments before which there are only entries up to `index`.
+    pub fn begun_by(&self, index: u64) -> usize {
+        self.find(index.saturating_add(1)).map_or(0, |at| at + 1)
+    }
+
     /// The number of the segment, if the log still has the same files of it.
     pub fn position(&self, segment: &SegmentInfo) -> Option<usize> {
         let same = |at: &usize| {
@@ -97,7 +100,6 @@ impl Table {
     pub fn renew(&mut self, at: usize) {
         self.versions += 1;
         self.segments[at].version = self.versions;
-        self.segments[at].record_bytes = None;
     }
 }
 
@@ -114,6 +116,7 @@ pub(crate) struct Segments {
     files: Mutex<()>,
     /// The newest checkpoint that was chosen for a purge.
     for_purge: Mutex<Option<Checkpoint>>,
+    offset_tables: Mutex<OffsetTables>,
 }
 
 impl Segments {
@@ -126,6 +129,7 @@ impl Segments {
             open_max: config.open_segments_max,
             files: Mutex::default(),
             for_purge: Mutex::default(),
+            offset_tables: Mutex::default(),
         }
     }
 
@@ -149,6 +153,7 @@ impl Segments {
             let last = table.segments.len();
             table.segments[last - 1].bytes = bytes;
             table.continue_with(last, SegmentInfo::after(before, active.salt), active);
+            self.offset_tables().insert(table.segments[last].key(), OffsetTable::of(&before.state.topics));
         });
         self.keep_open(table.segments[table.segments.len() - 1], &table.active);
     }
@@ -250,6 +255,58 @@ impl Segments {
         Ok(checkpoint)
     }
 
+    /// The offset table of the segment with the number `at`.
+    ///
+    /// # Errors
+    /// As [`Segments::checkpoint`].
+    pub fn offset_table(&self, table: &Table, at: usize) -> Result<Arc<OffsetTable>, ReadError> {
+        let key = table.segments[at].key();
+        if let Some(cached) = self.offset_tables().get(key) {
+            return Ok(cached);
+        }
+        let offsets = OffsetTable::of(&self.checkpoint(table, at)?.state.topics);
+        Ok(self.offset_tables().insert(key, offsets))
+    }
+
+    fn offset_tables(&self) -> MutexGuard<'_, OffsetTables> {
+        self.offset_tables.lock().expect("no holder panics")
+    }
+
+    /// For how many of the first `count` segments the offset table satisfies `holds`. If it holds for a segment, it must
+    /// hold for all earlier ones. The search begins with the segment `guess`.
+    ///
+    /// # Errors
+    /// As [`Segments::checkpoint`].
+    pub fn count_while(
+        &self,
+        table: &Table,
+        count: usize,
+        guess: usize,
+        holds: impl Fn(&OffsetTable) -> bool,
+    ) -> Result<usize, ReadError> {
+        let (mut low, mut high, mut at) = (0, count, guess.min(count.saturating_sub(1)));
+        while low < high {
+            if holds(&*self.offset_table(table, at)?) {
+                low = at + 1
+            } else {
+                high = at
+            }
+            at = low.midpoint(high);
+        }
+        Ok(low)
+    }
+
+    /// Runs `read` again if it fails after a purge, a truncation or a repair has changed the table.
+    pub fn with_table<T>(&self, read: impl Fn(&Table) -> Result<T, ReadError>) -> Result<T, ReadError> {
+        loop {
+            let table = self.table();
+            let result = read(&table);
+            if result.is_ok() || table.segments.iter().all(|segment| self.purged(segment).is_none()) {
+                return result;
+            }
+        }
+    }
+
     /// The error for a segment that the log does not have any more. `None` if it is still there.
     fn purged(&self, segment: &SegmentInfo) -> Option<ReadError> {
         let table = self.table();
@@ -285,16 +342,14 @@ impl Segments {
             what: scan.bad.map_or("entries are missing", |bad| bad.what),
             first_index: scan.after.next_index(),
             next_index: None,
-            first_offset: scan.after.state.next_offset,
-            next_offset: None,
         }))
     }
 
-    /// Rebuilds the index rows of an open segment from its store.
+    /// Rebuilds the index rows of an open segment from its store. Returns the damage that ended the scan, if any.
     ///
     /// # Errors
     /// If the store, or an earlier one that is needed to check it, cannot be read.
-    pub fn correct_rows(&self, segment: &Segment) -> Result<(), ReadError> {
+    pub fn correct_rows(&self, segment: &Segment) -> Result<Option<Damage>, ReadError> {
         let table = self.table();
         let found = table.find(segment.first_index);
         let Some(at) = found.filter(|at| table.segments[*at].first_index == segment.first_index) else {
@@ -303,6 +358,6 @@ impl Segments {
         let before = self.checkpoint(&table, at)?;
         let scan = segment.scan(&before).map_err(|unreadable| unreadable.at(&segment.store_path))?;
         segment.correct_rows(&scan.rows[..scan.rows.len().min(segment.written() as usize)]);
-        Ok(())
+        Ok(scan.damage(&segment.store_path, Some(segment.next_index())))
     }
 }

@@ -1,7 +1,9 @@
 //! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module: its
 //! log never looks behind the header of a batch.
 
-use crate::{Append, Conditions, ReadError, Reader, StoredBatch};
+use crate::{
+    Append, Conditions, DEFAULT_PARTITION, PartitionId, PartitionState, ReadError, Reader, State, StoredBatch,
+};
 use bytes::Bytes;
 
 /// The value of a record, with its place in the log.
@@ -13,10 +15,10 @@ pub struct Value {
     pub bytes: Bytes,
 }
 
-/// Records with these values, without conditions.
+/// Records with these values for the topic `default`, without conditions.
 impl From<Vec<Bytes>> for Append {
     fn from(values: Vec<Bytes>) -> Append {
-        Append { conditions: Conditions::default(), batch: values.iter().collect() }
+        Append { partition: DEFAULT_PARTITION, conditions: Conditions::default(), batch: values.iter().collect() }
     }
 }
 
@@ -33,13 +35,30 @@ pub fn values(batches: &[StoredBatch], from: u64) -> Vec<Value> {
     values
 }
 
+impl State {
+    /// The only partition of the topic `default`.
+    pub fn default_partition(&self) -> &PartitionState {
+        self.topics.partition(DEFAULT_PARTITION).expect("the topic cannot be deleted")
+    }
+}
+
 impl Reader {
     /// At most `count_max` values of `from..end`.
     ///
     /// # Errors
     /// As [`Reader::batches`].
-    pub fn values(&self, from: u64, end: u64, count_max: usize, bytes_max: usize) -> Result<Vec<Value>, ReadError> {
+    pub fn values(
+        &self,
+        partition: PartitionId,
+        from: u64,
+        end: u64,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> Result<Vec<Value>, ReadError> {
         let end = end.min(from.saturating_add(count_max as u64));
-        Ok(values(&self.batches(from, end, bytes_max)?, from).into_iter().filter(|value| value.offset < end).collect())
+        Ok(values(&self.batches(partition, from, end, bytes_max)?, from)
+            .into_iter()
+            .filter(|value| value.offset < end)
+            .collect())
     }
 }

@@ -8,6 +8,7 @@ use crate::segment::files::read_store_header;
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{read_store, scan};
 use crate::state::entry::EntryId;
+use crate::state::topics::TopicInfo;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
 use std::path::{Path, PathBuf};
@@ -29,10 +30,13 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEnd {
     pub last: Option<EntryId>,
-    /// All records before this offset are certainly committed. Those after it may be.
-    pub committed_offset: u64,
-    pub first_offset: u64,
-    pub next_offset: u64,
+    /// Of all records that were ever appended, so many are certainly committed. The others may be.
+    pub committed_records: u64,
+    pub appended_records: u64,
+    /// The records that the topics have now.
+    pub kept_records: u64,
+    /// The topics after the last entry.
+    pub topics: Vec<TopicInfo>,
     /// The append time of the last record, or a later time.
     pub time_ms: u64,
     /// Payload of the newest membership entry; empty if there is none.
@@ -44,8 +48,8 @@ pub struct SegmentReport {
     pub store: PathBuf,
     pub first_index: u64,
     pub entries: u64,
-    pub first_offset: u64,
-    pub next_offset: u64,
+    /// The records that these entries appended, to all topics.
+    pub records: u64,
     /// Length of the store up to the end of the last sound entry.
     pub bytes: u64,
 }
@@ -113,15 +117,14 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
             store,
             first_index: segment.first_index(),
             entries: scan.rows.len() as u64,
-            first_offset: before.state.next_offset,
-            next_offset: scan.after.state.next_offset,
+            records: scan.after.state.appended_records - before.state.appended_records,
             bytes: scan.end,
         });
         after = scan.after;
     }
     match files.check(disk, dir, u64::MAX, None) {
         Ok(checked) => {
-            report.end = end(&checked).filter(|_| report.is_sound());
+            report.end = report.is_sound().then(|| end(disk, dir, &checked)).transpose()?;
             report.torn = checked.torn;
         }
         Err(OpenError::Damaged(damage)) if !report.damage.contains(&damage) => report.damage.push(damage),
@@ -132,17 +135,19 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     Ok(report)
 }
 
-/// `None` if a segment was not scanned.
-fn end(checked: &CheckedLog) -> Option<LogEnd> {
-    let after = &checked.segments.last()?.scanned.as_ref()?.after;
-    let next = checked.committed.map_or(0, |index| index + 1);
-    let segment = checked.segments.iter().rfind(|segment| segment.info.first_index <= next)?;
-    let row = segment.scanned.as_ref()?.rows.get((next - segment.info.first_index) as usize);
-    Some(LogEnd {
+/// All segments of `checked` were scanned.
+fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
+    let after = &checked.segments.last().and_then(|last| last.scanned.as_ref()).expect("it was scanned").after;
+    let segment = &checked.segments[checked.fold_starts_at()];
+    let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
+    let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
+    let committed = scan(&bytes, segment.info.salt, segment.before.as_ref().expect("it was scanned"), Some(entries));
+    Ok(LogEnd {
         last: after.last,
-        committed_offset: row.map_or(after.state.next_offset, |row| row.first_offset),
-        first_offset: after.state.first_offset,
-        next_offset: after.state.next_offset,
+        committed_records: committed.after.state.appended_records,
+        appended_records: after.state.appended_records,
+        kept_records: after.state.topics.kept_records(),
+        topics: after.state.topics.infos(),
         time_ms: after.state.time_ms,
         membership: after.membership.clone(),
     })

@@ -105,6 +105,11 @@ impl Writer {
         self.fold.last
     }
 
+    /// The fold after the last entry written.
+    pub fn state(&self) -> &crate::state::state_machine::State {
+        &self.fold.state
+    }
+
     /// Index of the last durable entry.
     pub fn synced(&self) -> Option<u64> {
         self.synced

@@ -4,7 +4,7 @@ use crate::error::ReadError;
 use crate::node::Node;
 use crate::peer::budget::entries_bytes_max;
 use seedlog_log::{Checkpoint, Entry};
-use seedlog_runtime::select;
+use seedlog_runtime::{select, spawn};
 
 /// What a backup gets next.
 pub enum BackupPart {
@@ -43,7 +43,11 @@ impl Node {
             if from < start.next_index() {
                 return Ok(BackupPart::Start(Box::new(start)));
             }
-            match store.log_entries(from..end, entries_bytes_max()).await {
+            // The read continues if its caller stops waiting, so a task holds the permit until the read ends.
+            let (permit, reading) = (self.read_permit().await, store.clone());
+            let read = spawn(async move { (reading.log_entries(from..end, entries_bytes_max()).await, permit) });
+            let read = read.await.map_err(|ended| ended.to_string())?.0;
+            match read {
                 Ok(entries) if entries.first().is_some_and(|first| first.id.index == from) => {
                     return Ok(BackupPart::Entries(entries));
                 }

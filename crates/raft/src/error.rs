@@ -1,6 +1,6 @@
 use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{FeatureLevel, OpenError, Refusal};
+use seedlog_log::{FeatureLevel, OpenError, Outcome, Refusal};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -49,8 +49,17 @@ pub enum ProduceError {
     Stopped(StopReason),
 }
 
+impl ProduceError {
+    /// The leader answered with the outcome of another kind of entry.
+    pub(crate) fn unexpected(outcome: &Outcome) -> ProduceError {
+        ProduceError::Unknown { reason: format!("the entry was applied as {outcome:?}") }
+    }
+}
+
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReadError {
+    #[error("the topic was deleted")]
+    Deleted,
     #[error("offset {asked} is out of range {first}..{next}")]
     OutOfRange { asked: u64, first: u64, next: u64 },
     /// The error names the file and the position.
@@ -71,9 +80,6 @@ pub enum ReadError {
 pub enum TrimError {
     #[error(transparent)]
     Produce(#[from] ProduceError),
-    /// Retention could not read the log.
-    #[error(transparent)]
-    Log(#[from] seedlog_log::ReadError),
     /// The trim is committed. The next start frees the disk space.
     #[error("{0}")]
     Stopped(StopReason),

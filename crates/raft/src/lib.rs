@@ -1,5 +1,6 @@
 //! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries (the
-//! fold). The other crates start a [`Node`] and use its handles: [`Partition`], [`Membership`] and [`Monitor`].
+//! fold). The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Membership`] and
+//! [`Monitor`].
 //!
 //! ```text
 //! produce.rs ─> openraft ─> storage/log_store.rs ─> storage/writer.rs ─> seedlog_log::Writer ─> disk
@@ -17,15 +18,15 @@
 //! - `membership/`: adds, removes and replaces members, transfers the leadership, and raises the feature level.
 //! - `repair/`: finds damage in the log and replaces damaged entries by copies from peers.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
-//! - `trim.rs` and `retention.rs` free disk space.
+//! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
 //! - `backup.rs` reads the committed entries for a backup.
 //! - `append_time.rs` chooses the time of new entries.
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.
 //! - `measures.rs` measures how long writes, commits and applies take.
 
-mod admin;
 mod append_time;
 mod backup;
+mod disk_use;
 mod error;
 mod found;
 #[cfg(any(test, fuzzing))]
@@ -53,12 +54,13 @@ mod start;
 mod status;
 mod stop;
 mod storage;
+mod topics;
 mod trim;
 mod types;
 mod wire;
 
-pub use admin::{Description, DiskUse};
 pub use backup::BackupPart;
+pub use disk_use::DiskUse;
 pub use error::{ChangeError, LeaderHint, NotReady, ProduceError, ReadError, StartError, TrimError};
 pub use found::{FoundError, found_cluster};
 pub use journal::{Action, Step};
@@ -78,9 +80,11 @@ pub use repair::counters::{RepairCounters, RepairCounts};
 pub use repair::queue::LiveRepairs;
 pub use repair::scrub::Scrubbing;
 pub use repair::startup::{Repairing, StartContext};
+pub use seedlog_log::HeldBack;
 pub use settings::{HEARTBEAT_MS, NodeConfig};
 pub use standing::Standing;
 pub use status::{Member, Role, Status};
 pub use stop::StopReason;
 pub use storage::sync_latency::SyncLatency;
+pub use topics::{Topic, Topics};
 pub use types::Peer;

@@ -13,19 +13,20 @@ use crate::stop::StopReason;
 use crate::storage::applied::Progress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
+use crate::storage::purge::Freed;
 use crate::storage::shared::SharedState;
 use crate::storage::state_machine::Raft;
 use crate::storage::writer::{Queue, Request};
 use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;
-use seedlog_log::{EntryId, SegmentRepairer};
+use seedlog_log::{Checkpoint, EntryId, SegmentRepairer};
 use seedlog_runtime::{clock, select, watch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, oneshot};
 
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
@@ -49,7 +50,7 @@ pub(crate) struct Group {
     pub queue: Queue,
     pub progress: Progress,
     pub state: SharedState,
-    pub freed: watch::Sender<u64>,
+    pub freed: watch::Sender<Freed>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
     /// Compares this node's clock with the log's last append time.
@@ -158,8 +159,9 @@ impl Node {
         &self.group.progress
     }
 
-    pub(crate) fn shared_state(&self) -> &SharedState {
-        &self.group.state
+    /// The fold at the last applied entry. The state machine waits while a task holds it.
+    pub(crate) fn applied(&self) -> std::sync::MutexGuard<'_, Checkpoint> {
+        self.group.state.lock().expect("no holder panics")
     }
 
     pub(crate) fn disk_space(&self) -> &Arc<DiskSpace> {
@@ -190,7 +192,7 @@ impl Node {
 
     /// The addresses of all other nodes that this node knows.
     pub(crate) fn known_addresses(&self) -> BTreeMap<u64, String> {
-        let membership = self.shared_state().lock().expect("no holder panics").membership.clone();
+        let membership = self.applied().membership.clone();
         peer_addresses(self.addresses(), &membership, self.config().node_id)
     }
 
@@ -198,11 +200,18 @@ impl Node {
         &self.group.change_lock
     }
 
-    pub(crate) fn reads(&self) -> &Arc<Semaphore> {
-        &self.group.process.reads
+    /// Waits until a further read of a client may use the disk.
+    pub(crate) async fn read_permit(&self) -> OwnedSemaphorePermit {
+        self.group.process.reads.clone().acquire_owned().await.expect("it is never closed")
     }
 
-    pub(crate) fn freed(&self) -> &watch::Sender<u64> {
+    /// Reads the disk for a client. The read continues if its caller stops waiting, so the read holds the permit.
+    pub(crate) async fn read_disk<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
+        let permit = self.read_permit().await;
+        self.log_store().shared().read(move || (read(), permit)).await.0
+    }
+
+    pub(crate) fn freed(&self) -> &watch::Sender<Freed> {
         &self.group.freed
     }
 

@@ -1,16 +1,48 @@
-//! [`Partition`]: a sequence of records. Its methods are in `produce.rs`, `read.rs`, `trim.rs` and `admin.rs`.
+//! [`Partition`]: a sequence of records. Further methods are in `produce.rs`, `read.rs` and `trim.rs`.
 
+use crate::error::ReadError;
 use crate::node::Node;
+use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState};
+use seedlog_runtime::select;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
+///
+/// This node has applied the creation of the partition. So if its state lacks the partition, the topic was deleted.
 #[derive(Clone)]
 pub struct Partition {
     pub(crate) node: Node,
+    pub(crate) id: PartitionId,
 }
 
 impl Node {
-    /// The only partition of the log.
-    pub fn partition(&self) -> Partition {
-        Partition { node: self.clone() }
+    /// The only partition of the topic `default`.
+    pub fn default_partition(&self) -> Partition {
+        Partition { node: self.clone(), id: DEFAULT_PARTITION }
+    }
+}
+
+impl Partition {
+    pub fn id(&self) -> PartitionId {
+        self.id
+    }
+
+    /// The partition at the last applied entry, and this entry.
+    pub(crate) fn applied(&self) -> Result<(PartitionState, Option<EntryId>), ReadError> {
+        let applied = self.node.applied();
+        Ok((*applied.state.topics.partition(self.id).ok_or(ReadError::Deleted)?, applied.last))
+    }
+
+    /// Returns when `holds` is true for the applied state, the topic is deleted, or the node stops.
+    pub(crate) async fn wait_until(&self, holds: impl Fn(&PartitionState) -> bool) {
+        loop {
+            let mut changes = self.node.progress().watch_partition(self.id);
+            if self.applied().map_or(true, |(partition, _)| holds(&partition)) {
+                return;
+            }
+            select! {
+                _ = changes.changed() => {}
+                _ = self.node.stopped() => return,
+            }
+        }
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct Process {
     pub in_flight: Arc<Semaphore>,
     /// Has a permit for each read of a client that may use the disk now.
     pub reads: Arc<Semaphore>,
+    /// Held while a thread measures the log for a client or for the metrics. These do not wait for the reads.
+    pub measuring: Arc<tokio::sync::Mutex<()>>,
     pub peer_streams_end: watch::Sender<bool>,
     pub stop: Stop,
     pub sync_latency: SyncLatency,

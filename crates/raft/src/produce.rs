@@ -13,7 +13,7 @@ use crate::peer::budget::payload_bytes_max;
 use crate::stop::StopReason;
 use crate::storage::disk_space::Full;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, Response, TypeConfig, entry_id};
+use crate::types::{Proposal, Response, TypeConfig, entry_id, may_use_reserve};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
@@ -58,7 +58,8 @@ enum Answer {
 
 impl Partition {
     /// Appends all records of the batch or none, and returns when they are committed and applied. A node that is not
-    /// the leader forwards the batch to the leader, and waits for one if none is known.
+    /// the leader forwards the batch to the leader, and waits for one if none is known. The batch goes to this
+    /// partition, whichever one it names.
     ///
     /// # Errors
     /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
@@ -113,22 +114,25 @@ impl Partition {
             return Err(ProduceError::TooLarge { bytes, max });
         }
         // The fold still gives the answer, because this node's state may be old. But it does not need the records.
-        let Append { conditions, batch } = batch;
-        let batch = if self.can_never_hold(&conditions) { std::iter::empty::<&[u8]>().collect() } else { batch };
-        Ok(Append { conditions, batch }.encode().into())
+        let Append { conditions, batch, .. } = batch;
+        // The batch of a producer may be a repeat, which is no refusal.
+        let is_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
+        let batch = if is_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
+        Ok(Append { partition: self.id, conditions, batch }.encode().into())
     }
 
-    /// The next offset and the fencing token only grow. The batch of a producer may be a repeat, which is no refusal.
+    /// The next offset and the fencing token only grow, and a deleted partition never returns.
     fn can_never_hold(&self, conditions: &Conditions) -> bool {
-        let applied = || self.node.progress().now();
-        let is_past = conditions.expected_offset.is_some_and(|expected| expected < applied().next_offset);
-        let is_fenced = conditions.fencing_token.is_some_and(|token| token < applied().fence.token);
-        conditions.producer.is_none() && (is_past || is_fenced)
+        *conditions != Conditions::default()
+            && self.node.applied().state.topics.with_settings(self.id).is_none_or(|(partition, settings)| {
+                let is_past = conditions.expected_offset.is_some_and(|expected| expected < partition.next_offset);
+                is_past || conditions.fencing_token.is_some_and(|token| token < settings.fence.token)
+            })
     }
 }
 
 impl Node {
-    /// Proposes a command of an administrator, and returns what the log did with it.
+    /// Proposes a command, and returns what the log did with it.
     ///
     /// # Errors
     /// As [`Partition::produce`].
@@ -201,7 +205,7 @@ impl Node {
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
-        let held = if command { 0 } else { bytes + ENTRY_OVERHEAD_BYTES };
+        let held = if may_use_reserve(command, payload) { 0 } else { bytes + ENTRY_OVERHEAD_BYTES };
         let permits = held.min(self.config().in_flight_bytes_max) as u32;
         let longest = self.config().leader_wait_max;
         match clock::timeout(longest, self.in_flight().acquire_many_owned(permits)).await {
@@ -221,8 +225,7 @@ impl Node {
         payload: CheckedBytes,
         memory: OwnedSemaphorePermit,
     ) -> Result<Pending, ProduceError> {
-        // A command needs no disk space: the reserve exists so that a trim works on a full disk.
-        let disk_space = if command {
+        let disk_space = if may_use_reserve(command, &payload) {
             None
         } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.monitor().blocked_by_full_disks()
         {
@@ -266,7 +269,7 @@ fn produced((term, outcome): (u64, Outcome)) -> Result<Produced, ProduceError> {
         Outcome::Appended { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: false }),
         Outcome::Repeated { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: true }),
         Outcome::Refused(refusal) => Err(refusal.into()),
-        other => Err(ProduceError::Unknown { reason: format!("records were applied as {other:?}") }),
+        other => Err(ProduceError::unexpected(&other)),
     }
 }
 

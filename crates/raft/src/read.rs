@@ -11,8 +11,8 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, Reader, StoredBatch};
-use seedlog_runtime::{blocking, clock, select};
+use seedlog_log::{self as log, EntryId, PartitionState, Reader, StoredBatch};
+use seedlog_runtime::{clock, select};
 use std::ops::Range;
 
 impl Partition {
@@ -27,22 +27,26 @@ impl Partition {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let mut applied = self.node.progress().now();
-        if from_offset >= applied.next_offset {
-            applied = self.node.linearize().await?;
+        let mut applied = self.applied()?;
+        if from_offset >= applied.0.next_offset {
+            applied = self.confirmed().await?;
         }
-        let Applied { first_offset, next_offset, .. } = applied;
+        let (PartitionState { id, first_offset, next_offset, .. }, last) = applied;
         if !(first_offset..next_offset).contains(&from_offset) {
             return Err(ReadError::OutOfRange { asked: from_offset, first: first_offset, next: next_offset });
         }
-        self.node.durable(applied.last).await?;
+        self.node.durable(last).await?;
         let end_offset = next_offset.min(from_offset.saturating_add(records_max.max(1) as u64));
-        let read = move |reader: &Reader| reader.batches(from_offset, end_offset, bytes_max);
+        let read = move |reader: &Reader| reader.batches(id, from_offset, end_offset, bytes_max);
         match self.read_with(read).await {
             // A trim removed the records after the check above.
             Err(ReadError::Log(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => {
-                let Applied { first_offset, next_offset, .. } = self.node.progress().now();
-                let kept = self.node.log_store().reader().first_offset_kept();
+                let PartitionState { first_offset, next_offset, .. } = self.applied()?.0;
+                let kept = self.node.log_store().reader().first_offset_kept(self.id);
+                if first_offset.max(kept) <= from_offset {
+                    // The log begins after the deletion of the topic, which this node has not applied yet.
+                    return Err(ReadError::Deleted);
+                }
                 let (first, next) = (first_offset.max(kept), next_offset.max(kept));
                 Err(ReadError::OutOfRange { asked: from_offset, first, next })
             }
@@ -60,10 +64,7 @@ impl Partition {
         let mut repairs = 0;
         loop {
             let (reader, read) = (self.node.log_store().reader().clone(), read.clone());
-            let permit = self.node.reads().clone().acquire_owned().await.expect("it is never closed");
-            // The read continues if its caller stops waiting, and its result takes memory until the caller has it.
-            let read = move || (read(&reader), permit);
-            let error = match blocking(read).await.0 {
+            let error = match self.node.read_disk(move || read(&reader)).await {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
@@ -80,20 +81,18 @@ impl Partition {
         }
     }
 
-    /// Returns when the record at `offset` is applied here, or the node stops.
+    /// Returns when the record at `offset` is applied here, the topic is deleted, or the node stops.
     pub async fn wait_for(&self, offset: u64) {
-        select! {
-            _ = self.node.progress().wait_for(|applied| applied.next_offset > offset) => {}
-            _ = self.node.stopped() => {}
-        }
+        self.wait_until(|partition| partition.next_offset > offset).await;
     }
 
-    /// The first offset that this node can read, and the offset after the last one.
+    /// The first offset that this node can read, and the offset after the last one. Both are 0 if the topic was
+    /// deleted.
     pub fn range(&self) -> (u64, u64) {
-        let applied = self.node.progress().now();
+        let Ok((applied, _)) = self.applied() else { return (0, 0) };
         // The state of an installed snapshot is older than the trim that caused the snapshot. So its `first_offset` can
         // lie before the first record on the disk.
-        let kept = self.node.log_store().reader().first_offset_kept();
+        let kept = self.node.log_store().reader().first_offset_kept(self.id);
         (applied.first_offset.max(kept.min(applied.next_offset)), applied.next_offset)
     }
 
@@ -103,7 +102,7 @@ impl Partition {
     /// # Errors
     /// If there is no leader, or no majority answers the leader.
     pub async fn confirmed_range(&self) -> Result<(u64, u64), ReadError> {
-        let applied = self.node.linearize().await?;
+        let (applied, _) = self.confirmed().await?;
         Ok((applied.first_offset, applied.next_offset))
     }
 
@@ -114,19 +113,21 @@ impl Partition {
     /// # Errors
     /// As [`Partition::read`].
     pub async fn offsets_since(&self, time_ms: u64) -> Result<Range<u64>, ReadError> {
-        let Applied { last, first_offset, next_offset, .. } = self.node.linearize().await?;
+        let (PartitionState { id, first_offset, next_offset, .. }, last) = self.confirmed().await?;
         self.node.durable(last).await?;
-        let found = self.read_with(move |reader| reader.offset_at(time_ms, next_offset)).await?;
-        Ok(found.clamp(first_offset, next_offset)..next_offset)
+        let found = self.read_with(move |reader| reader.offset_at(id, first_offset..next_offset, time_ms)).await?;
+        Ok(found..next_offset)
     }
 
-    /// Returns when the record at `offset` is applied here and the append time has reached `time_ms`, or the node
-    /// stops.
+    /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`.
     pub async fn wait_for_time(&self, offset: u64, time_ms: u64) {
-        select! {
-            _ = self.node.progress().wait_for(|now| now.next_offset > offset && now.time_ms >= time_ms) => {}
-            _ = self.node.stopped() => {}
-        }
+        self.wait_until(|partition| partition.next_offset > offset && partition.last_time_ms >= time_ms).await;
+    }
+
+    /// As [`Partition::applied`], with all entries that were committed before this call.
+    async fn confirmed(&self) -> Result<(PartitionState, Option<EntryId>), ReadError> {
+        self.node.linearize().await?;
+        self.applied()
     }
 }
 

@@ -30,7 +30,7 @@ pub enum Unready {
         voters: usize,
         missing: Vec<String>,
     },
-    /// The writer, or the measurement of the free space, has waited for the disk for longer than `longest`.
+    /// The writer, a read, or the measurement of the free space, has waited for the disk for longer than `longest`.
     DiskStalled {
         longest: Duration,
     },
@@ -63,7 +63,7 @@ impl fmt::Display for Unready {
                 write!(f, "{reachable} of {voters} voters reachable: {} {are} not", missing.join(", "))
             }
             Unready::DiskStalled { longest } => {
-                write!(f, "the disk has not finished a write for more than {longest:?}")
+                write!(f, "the disk has not finished a read or a write for more than {longest:?}")
             }
             Unready::DiskFull => f.write_str("the disk is full, so this node cannot store the newest records"),
             Unready::NoLeader => f.write_str("no leader"),
@@ -139,6 +139,12 @@ impl Monitor {
         let longest = self.node.config().disk_operation_max();
         let is_stalled =
             self.node.log_store().shared().is_disk_stalled(longest) || self.node.disk_space().is_stalled(longest);
+        if is_stalled {
+            return Err(Unready::DiskStalled { longest });
+        }
+        // One read may have to check a whole segment.
+        let longest = 3 * longest;
+        let is_stalled = self.node.log_store().shared().is_read_stalled(longest);
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
     }
 

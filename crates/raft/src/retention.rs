@@ -1,17 +1,17 @@
-//! Retention: the leader regularly compares the log with the retention limits, and trims the log if it exceeds them.
+//! Retention: the leader regularly trims each partition that exceeds the limits of its topic.
 //! The limits are part of the log's state, and so is the age of the records: the leader counts the time.
 
-use crate::error::TrimError;
 use crate::node::Node;
 use crate::status::Role;
-use crate::storage::applied::Applied;
 use crate::types::Proposal;
-use seedlog_log::Command;
+use seedlog_log::{Command, EntryId, PartitionId, PartitionState, ReadError, Reader, Retention};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, select};
+use std::collections::BTreeMap;
+use std::error::Error;
 use std::time::Duration;
 
-/// The leader commits a time count this often, and more often if the age limit is short.
+/// The leader commits a time count this often, and more often if an age limit is short.
 const COUNT_EVERY: Duration = Duration::from_secs(60);
 /// The number of time counts in a short age limit.
 const COUNTS_PER_LIMIT: u64 = 16;
@@ -26,11 +26,12 @@ struct Uncounted {
 pub async fn follow(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
+    let mut checked = BTreeMap::new();
     loop {
-        let applied = select! {
+        select! {
             _ = node.stopped() => return,
-            applied = node.progress().wait_for(|applied| !applied.retention.keeps_all()) => applied,
-        };
+            _ = node.progress().wait_for(|applied| applied.kept_records > 0) => {}
+        }
         let status = node.monitor().status();
         if status.role == Role::Leader {
             let term = status.term;
@@ -39,8 +40,8 @@ pub async fn follow(node: Node) {
                 Some(uncounted) if uncounted.term == term => uncounted,
                 other => other.insert(Uncounted { term, since: clock::now() }),
             };
-            count(&node, &applied, uncounted).await;
-            if let Err(error) = apply(&node).await {
+            count(&node, uncounted).await;
+            if let Err(error) = apply(&node, &mut checked).await {
                 // This leader or the next one tries again. The log only keeps some records for too long.
                 tracing::warn!(%error, "cannot apply the retention limits; trying again");
             }
@@ -52,12 +53,13 @@ pub async fn follow(node: Node) {
     }
 }
 
-/// Commits a time count if it is time for one. Without records that can still age, the log needs none.
-async fn count(node: &Node, applied: &Applied, uncounted: &mut Uncounted) {
-    let Applied { retention, first_offset, aged_offset, next_offset, .. } = *applied;
-    let every = COUNT_EVERY.min(Duration::from_millis(retention.age_ms_max / COUNTS_PER_LIMIT));
+/// Commits a time count if it is time for one. The leader also counts without an age limit, because a topic can get one
+/// later. A full disk takes only the counts that can lead to a trim.
+async fn count(node: &Node, uncounted: &mut Uncounted) {
+    let shortest = limited(node).1.iter().map(|it| it.retention.age_ms_max).filter(|limit| *limit > 0).min();
+    let every = shortest.map_or(COUNT_EVERY, |ms| COUNT_EVERY.min(Duration::from_millis(ms / COUNTS_PER_LIMIT)));
     let ran = uncounted.since.elapsed();
-    if retention.age_ms_max == 0 || aged_offset.max(first_offset) == next_offset || ran < every {
+    if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
     }
     let command = Command::CountTime { term: uncounted.term, ms: ran.as_millis() as u64 };
@@ -72,14 +74,68 @@ async fn count(node: &Node, applied: &Applied, uncounted: &mut Uncounted) {
     uncounted.since = clock::now();
 }
 
-async fn apply(node: &Node) -> Result<(), TrimError> {
-    let reader = node.log_store().reader().clone();
-    let Applied { retention, aged_offset, .. } = node.progress().now();
-    let point = blocking(move || reader.retention_point(retention.bytes_max, aged_offset)).await?;
-    if point <= node.partition().range().0 {
+/// A partition that has records and a limit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Limited {
+    partition: PartitionState,
+    retention: Retention,
+    /// The entries before this index have reached the age limit. 0 without such a limit.
+    aged_index: u64,
+    /// The start of the newest segment. A size limit trims only up to such a start.
+    boundary: Option<u64>,
+}
+
+/// The last applied entry, and the partitions with records and a limit after it.
+fn limited(node: &Node) -> (Option<EntryId>, Vec<Limited>) {
+    let applied = node.applied();
+    let boundary = applied.last.and_then(|last| node.log_store().reader().last_boundary(last.index));
+    let (state, mut limited) = (&applied.state, Vec::new());
+    for topic in state.topics.iter().filter(|topic| !topic.settings.retention.keeps_all()) {
+        let retention = topic.settings.retention;
+        let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.older_than(retention.age_ms_max) };
+        let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
+        let with_records = partitions.filter(|partition| partition.kept_records() > 0);
+        limited.extend(with_records.map(|&partition| Limited { partition, retention, aged_index, boundary }));
+    }
+    (applied.last, limited)
+}
+
+impl Limited {
+    /// The first offset that the limits keep. `index` is the last applied entry.
+    fn point(&self, reader: &Reader, index: u64) -> Result<u64, ReadError> {
+        let Limited { partition, retention, aged_index, .. } = self;
+        let by_age = if *aged_index == 0 { 0 } else { reader.age_point(partition, *aged_index)? };
+        let by_size =
+            if retention.bytes_max == 0 { 0 } else { reader.size_point(partition, index, retention.bytes_max)? };
+        Ok(by_age.max(by_size))
+    }
+}
+
+/// Proposes one trim for all partitions that exceed a limit. `checked` has the partitions that needed no trim, so that
+/// an unchanged partition causes no read.
+async fn apply(node: &Node, checked: &mut BTreeMap<PartitionId, Limited>) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let (last, limited) = limited(node);
+    let (same, changed): (Vec<_>, Vec<_>) =
+        limited.into_iter().partition(|it| checked.get(&it.partition.id) == Some(it));
+    *checked = same.into_iter().map(|it| (it.partition.id, it)).collect();
+    if changed.is_empty() {
         return Ok(());
     }
-    let first_offset = node.partition().trim(point).await?;
-    tracing::info!(first_offset, "trimmed by retention");
-    Ok(())
+    node.durable(last).await?;
+    let (reader, index) = (node.log_store().reader().clone(), last.map_or(0, |last| last.index));
+    let found: Vec<_> = blocking(move || changed.into_iter().map(|it| (it, it.point(&reader, index))).collect()).await;
+    let (mut points, mut unreadable) = (Vec::new(), Ok(()));
+    for (limited, point) in found {
+        match point {
+            Ok(point) if point > limited.partition.first_offset => points.push((limited.partition.id, point)),
+            Ok(_) => _ = checked.insert(limited.partition.id, limited),
+            // Damage in one partition does not stop the retention of the others.
+            Err(error) => unreadable = Err(error),
+        }
+    }
+    if let partitions @ 1.. = points.len() {
+        node.submit_command(Command::Trim(points)).await?;
+        tracing::info!(partitions, "trimmed by retention");
+    }
+    Ok(unreadable?)
 }

@@ -40,14 +40,15 @@ impl Standing {
     fn of(membership: &Membership, me: u64, has_led: bool, is_tail_lost: bool) -> Standing {
         let others =
             membership.nodes().filter(|(id, _)| **id != me && membership.voter_ids().any(|voter| voter == **id));
-        // During a change of the voters, there are two groups, and each needs a majority.
+        // During a change of the voters, there are two groups, and each needs a majority. But the others may
+        // have finished or undone the change without this node.
         let suffice = |voters: &std::collections::BTreeSet<u64>| {
             voters.iter().filter(|voter| **voter != me).count() > voters.len() / 2
         };
         Standing {
             me: membership.get_node(&me).cloned(),
             others: others.map(|(_, peer)| peer.clone()).collect(),
-            others_suffice: membership.get_joint_config().iter().all(suffice),
+            others_suffice: membership.get_joint_config().iter().any(suffice),
             has_led,
             is_tail_lost,
         }
@@ -58,6 +59,13 @@ impl Standing {
 mod tests {
     use super::*;
     use std::collections::{BTreeMap, BTreeSet};
+
+    #[test]
+    fn a_node_whose_removal_has_begun_may_lack_records() {
+        let nodes: BTreeMap<u64, Peer> = [1, 2].map(|id| (id, Peer::default())).into();
+        let membership = Membership::new(vec![[1, 2].into(), [2].into()], nodes).unwrap();
+        assert!(Standing::of(&membership, 1, false, false).others_suffice);
+    }
 
     #[test]
     fn two_others_can_acknowledge_records_alone_and_one_other_cannot() {

@@ -14,11 +14,13 @@ use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready, StartContext};
 use crate::repair::tail_lost::{TailLost, TailLostFile};
 use crate::repair::{scrub, tail_recovery};
+use crate::retention;
 use crate::settings::NodeConfig;
 use crate::stop::{Stop, StopReason};
 use crate::storage::applied::Progress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
+use crate::storage::purge::{self, Freed};
 use crate::storage::recent_entries::RecentEntries;
 use crate::storage::shared::{SharedLog, SharedState};
 use crate::storage::state_machine::{Raft, StateMachine};
@@ -26,7 +28,6 @@ use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
 use crate::types::{self, Peer, TypeConfig, Vote};
-use crate::{retention, trim};
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
 use seedlog_log::{Config, EntryId, Identity, Opened, SegmentRepairer};
@@ -107,12 +108,13 @@ impl Node {
             warn_of_a_slow_disk(&sync_latency);
         }
 
-        let freed = watch::channel(0).0;
+        let freed = watch::channel(Freed::default()).0;
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
-        let freeing = trim::follow(
+        let freeing = purge::run(
             raft.clone(),
             storage.log.clone(),
             snapshot,
+            storage.state.clone(),
             storage.progress.clone(),
             freed.clone(),
             config.log.segment_bytes_max,
@@ -124,6 +126,7 @@ impl Node {
             addresses,
             disk_space: storage.disk_space,
             in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
+            measuring: Arc::default(),
             reads: Arc::new(Semaphore::new(Budget::current().reads())),
             peer_streams_end: watch::channel(false).0,
             stop,

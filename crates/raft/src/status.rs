@@ -25,8 +25,10 @@ pub struct Status {
     pub last_index: Option<u64>,
     pub committed_index: Option<u64>,
     pub applied_index: Option<u64>,
-    pub first_offset: u64,
-    pub next_offset: u64,
+    /// The records that all topics have now.
+    pub kept_records: u64,
+    /// All records that were ever appended.
+    pub appended_records: u64,
     /// The cluster's feature level.
     pub level: FeatureLevel,
     pub members: Vec<Member>,
@@ -84,8 +86,8 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, applied: Applied, addresses: &A
         last_index: metrics.last_log_index,
         committed_index: metrics.local_committed.map(|id| id.index),
         applied_index: applied.last.map(|last| last.index),
-        first_offset: applied.first_offset,
-        next_offset: applied.next_offset,
+        kept_records: applied.kept_records,
+        appended_records: applied.appended_records,
         level: applied.level,
         members: members.collect(),
         halfway_to: halfway_to(metrics),

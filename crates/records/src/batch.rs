@@ -8,7 +8,7 @@
 //! 17  CRC-32C from 21   u32                                    61  the records, compressed together
 //! ```
 
-use crate::{BadBatch, Compression, Record, Records};
+use crate::{BadBatch, Compression, ProducerSequence, Record, Records};
 use bytes::Bytes;
 
 pub const HEADER_BYTES: usize = 61;
@@ -21,6 +21,8 @@ pub(crate) const LAST_OFFSET_DELTA: usize = 23;
 pub(crate) const BASE_TIMESTAMP: usize = 27;
 pub(crate) const MAX_TIMESTAMP: usize = 35;
 pub(crate) const PRODUCER_ID: usize = 43;
+const PRODUCER_EPOCH: usize = 51;
+const BASE_SEQUENCE: usize = 53;
 pub(crate) const COUNT: usize = 57;
 
 /// The bytes of exactly one batch, whose header is consistent. Cheap to clone.
@@ -60,9 +62,33 @@ impl Batch {
         u32::from_be_bytes(get(&self.0, COUNT))
     }
 
-    /// The id of an idempotent producer of Kafka.
-    pub fn producer_id(&self) -> Option<u64> {
-        i64::from_be_bytes(get(&self.0, PRODUCER_ID)).try_into().ok()
+    pub fn producer(&self) -> Option<ProducerSequence> {
+        Batch::producer_of(&self.0)
+    }
+
+    /// The producer in the header. `None` if the id is negative, or if the header is not complete.
+    pub fn producer_of(bytes: &[u8]) -> Option<ProducerSequence> {
+        let header = bytes.get(..HEADER_BYTES)?;
+        Some(ProducerSequence {
+            id: i64::from_be_bytes(get(header, PRODUCER_ID)).try_into().ok()?,
+            epoch: u16::from_be_bytes(get(header, PRODUCER_EPOCH)),
+            sequence: u32::from_be_bytes(get(header, BASE_SEQUENCE)),
+        })
+    }
+
+    /// The same records from another producer, with a new checksum. Copies the bytes only if they are shared.
+    pub fn with_producer(self, producer: Option<ProducerSequence>) -> Batch {
+        if self.producer() == producer {
+            return self;
+        }
+        let mut bytes = Vec::from(self.0);
+        bytes[PRODUCER_ID..COUNT].fill(0xff);
+        if let Some(ProducerSequence { id, epoch, sequence }) = producer {
+            set(&mut bytes, PRODUCER_ID, &id.to_be_bytes());
+            set(&mut bytes, PRODUCER_EPOCH, &epoch.to_be_bytes());
+            set(&mut bytes, BASE_SEQUENCE, &sequence.to_be_bytes());
+        }
+        Batch(sealed(bytes))
     }
 
     /// # Errors
@@ -94,6 +120,9 @@ impl Batch {
         let (found, computed) = (u32::from_be_bytes(get(&self.0, CRC)), checksum(&self.0));
         if found != computed {
             return Err(BadBatch::Checksum { found, computed }.into());
+        }
+        if let Some(ProducerSequence { id, epoch, sequence }) = self.producer() {
+            ProducerSequence::new(id, epoch.into(), sequence.into())?;
         }
         let (mut count, mut newest) = (0, None);
         for record in self.records(bytes_max)?.from(0) {

@@ -8,6 +8,8 @@ pub enum BadBatch {
     Short { bytes: usize },
     #[error("the {field} of the batch is {found}, expected {expected}")]
     Field { field: &'static str, found: i64, expected: i64 },
+    #[error("the {field} is {found}, the limit is {max}")]
+    Producer { field: &'static str, found: u64, max: u64 },
     #[error("the record count of the batch is {found}, expected at least 1")]
     Count { found: i32 },
     #[error("the checksum of the batch is {found:#010x}, and that of its bytes is {computed:#010x}")]

@@ -11,13 +11,17 @@ mod compression;
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
+mod producer;
 mod record;
 #[cfg(test)]
 mod tests;
+mod topic;
 mod varint;
 
 pub use batch::{Batch, HEADER_BYTES};
 pub use builder::Builder;
 pub use compression::Compression;
 pub use error::BadBatch;
+pub use producer::{IN_FLIGHT_MAX, ProducerSequence};
 pub use record::{Header, Headers, Record, Records};
+pub use topic::{BadTopicName, DEFAULT_TOPIC, check_topic_name, partition_of_key};

@@ -42,7 +42,7 @@ pub struct Step {
 
 /// What the node has counted since its start.
 pub struct Totals {
-    pub next_offset: u64,
+    pub appended_records: u64,
     /// Records and bytes.
     pub produced: (u64, u64),
     pub consumed: (u64, u64),
@@ -57,7 +57,7 @@ impl Totals {
         let ack_ms = |share| quantile(&acks, share).map(|seconds| seconds * 1e3);
         Step {
             at_ms,
-            appended_records: self.next_offset.saturating_sub(before.next_offset),
+            appended_records: self.appended_records.saturating_sub(before.appended_records),
             produced_records: self.produced.0 - before.produced.0,
             produced_bytes: self.produced.1 - before.produced.1,
             consumed_records: self.consumed.0 - before.consumed.0,
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn a_step_has_only_what_came_since_the_last_one() {
         let totals = |many: u64| Totals {
-            next_offset: 10 * many,
+            appended_records: 10 * many,
             produced: (many, 100 * many),
             consumed: (0, 0),
             acks: vec![(0.001, many), (f64::INFINITY, 0)],

@@ -1,81 +1,16 @@
-//! The calls of `log.v1.AdminService`: trim, retention, fence, describe, and changes of the cluster's membership.
+//! The calls of `log.v1.AdminService` that change the cluster: its members, its leader and its feature level.
 
 use crate::servers;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
-    DescribeRequest, DescribeResponse, FenceRequest, FenceResponse, Fencing, Liveness, RaiseFeatureLevelRequest,
-    RaiseFeatureLevelResponse, RememberedProducer, RemoveServerRequest, RemoveServerResponse, ReplaceServerRequest,
-    ReplaceServerResponse, Retention, Server, SetRetentionRequest, SetRetentionResponse, TransferLeaderRequest,
-    TransferLeaderResponse, TrimRequest, TrimResponse,
+    Liveness, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse, RemoveServerRequest, RemoveServerResponse,
+    ReplaceServerRequest, ReplaceServerResponse, Server, TransferLeaderRequest, TransferLeaderResponse,
 };
-use seedlog_auth::Action;
-use seedlog_log::{FeatureLevel, Fence, LastBatch, producers_max};
-use seedlog_raft::{Description, Peer};
+use seedlog_log::FeatureLevel;
+use seedlog_raft::Peer;
 
 impl Service {
-    /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the log may or may not be trimmed.
-    pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        let partition = self.open(Action::Admin, &request.log)?;
-        let trimmed = partition.trim(request.first_offset).await;
-        trimmed.map(|first_offset| TrimResponse { first_offset }).map_err(|error| self.trim_error(error))
-    }
-
-    /// # Errors
-    /// As [`Service::trim`].
-    pub async fn set_retention(&self, request: SetRetentionRequest) -> Result<SetRetentionResponse, ApiError> {
-        let partition = self.open(Action::Admin, &request.log)?;
-        let Retention { bytes_max, age_ms_max } = request.retention.unwrap_or_default();
-        let set = partition.set_retention(seedlog_log::Retention { bytes_max, age_ms_max }).await;
-        let set = set.map_err(|error| self.produce_error(error))?;
-        Ok(SetRetentionResponse { retention: Some(retention(set)) })
-    }
-
-    /// # Errors
-    /// As [`Service::trim`]; [`ApiError::Fenced`] if the log's token is newer already.
-    pub async fn fence(&self, request: FenceRequest) -> Result<FenceResponse, ApiError> {
-        let partition = self.open(Action::Admin, &request.log)?;
-        let Some(Fencing { token, required }) = request.fencing else {
-            return Err(ApiError::Malformed { what: "fencing is missing: set its token".into() });
-        };
-        let set = partition.fence(Fence { token, required }).await;
-        let set = set.map_err(|error| self.produce_error(error))?;
-        Ok(FenceResponse { fencing: Some(fencing(set)) })
-    }
-
-    /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them.
-    pub async fn describe(&self, request: DescribeRequest) -> Result<DescribeResponse, ApiError> {
-        let partition = self.open_to_describe(&request.log)?;
-        // Asked first, so that `producers` below is at least as new as this answer.
-        let producer = match request.producer_id.as_str() {
-            "" => None,
-            id => partition.producer(id).await.map_err(|error| self.read_error(error))?,
-        };
-        let Description { first_offset, next_offset, last_time_ms, fence, retention: kept, producers, segments, bytes } =
-            partition.describe().await.map_err(|error| self.read_error(error))?;
-        Ok(DescribeResponse {
-            first_offset,
-            next_offset,
-            last_time_ms: i64::try_from(last_time_ms).unwrap_or(i64::MAX),
-            fencing: Some(fencing(fence)),
-            retention: Some(retention(kept)),
-            counted_ms: partition.counted_ms(),
-            producers: producers as u32,
-            producers_max: producers_max() as u32,
-            segments: u32::try_from(segments).unwrap_or(u32::MAX),
-            bytes,
-            record_bytes_max: self.limits().record_bytes_max as u64,
-            batch_bytes_max: self.limits().batch_bytes_max as u64,
-            producer: producer.map(|LastBatch { next_sequence, next_offset, gapless }| RememberedProducer {
-                next_sequence,
-                next_offset,
-                gapless,
-            }),
-        })
-    }
-
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the server may or may not be removed.
     pub async fn remove_server(&self, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
@@ -147,12 +82,4 @@ impl Service {
             }
         }
     }
-}
-
-fn fencing(Fence { token, required }: Fence) -> Fencing {
-    Fencing { token, required }
-}
-
-fn retention(kept: seedlog_log::Retention) -> Retention {
-    Retention { bytes_max: kept.bytes_max, age_ms_max: kept.age_ms_max }
 }

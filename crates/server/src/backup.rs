@@ -6,7 +6,6 @@ use bytes::BytesMut;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{BackupRequest, BackupResponse};
-use seedlog_auth::Action;
 use seedlog_log::{CheckedBytes, put_frame};
 use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
@@ -15,12 +14,11 @@ use tokio_stream::wrappers::ReceiverStream;
 /// The stream ends after the last entry, when the server stops, or when the client no longer listens.
 ///
 /// # Errors
-/// If there is no log of the requested name, or the caller may not administrate it.
+/// If the caller may not administrate the cluster.
 pub fn backup(
     service: Service,
     request: BackupRequest,
 ) -> Result<impl Stream<Item = Result<BackupResponse, ApiError>>, ApiError> {
-    service.open(Action::Admin, &request.log)?;
     let node = service.open_cluster()?.clone();
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
@@ -45,7 +43,7 @@ async fn send(
     from_index: u64,
     answers: &mpsc::Sender<Result<BackupResponse, ApiError>>,
 ) -> Result<(), ApiError> {
-    let (end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error))?;
+    let (end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
     let cluster_id = shown_cluster_id(service.cluster_id());
     let mut answer = BackupResponse { cluster_id, end_index, confirmed, ..BackupResponse::default() };
     let mut next = from_index;

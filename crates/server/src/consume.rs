@@ -1,12 +1,13 @@
 //! `log.v1.Consume`: reads records once, and waits for them if the request says so. `consume_stream.rs` is the tail.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
-use crate::produce::default_group;
+use crate::open::Target;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
 use seedlog_auth::Action;
-use seedlog_raft::Partition;
+use seedlog_log::TopicId;
+use seedlog_raft::{Partition, ReadError};
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, buggify, clock};
@@ -19,7 +20,7 @@ impl Service {
     /// # Errors
     /// [`ApiError::OffsetOutOfRange`] with the valid range if there is still no record.
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        Reader::open(self, &request)?.consume(request).await
+        Reader::open(self, &request).await?.consume(request).await
     }
 }
 
@@ -28,6 +29,11 @@ impl Service {
 pub(crate) struct Reader {
     pub service: Service,
     pub partition: Partition,
+    pub topic_id: TopicId,
+    /// The number of the partition in its topic.
+    number: u32,
+    /// The name in the request.
+    topic: String,
 }
 
 /// The result of a read, with at least one record.
@@ -40,12 +46,18 @@ pub(crate) struct Fetched {
 }
 
 impl Reader {
-    pub fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
-        Ok(Reader { partition: service.open(Action::Consume, &request.log)?, service: service.clone() })
+    pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
+        let opened = service.open(Action::Consume, &request.topic)?;
+        let Target { partition, topic_id, number } = opened.partition(request.topic_id, request.partition).await?;
+        Ok(Reader { service: service.clone(), partition, topic_id, number, topic: request.topic.clone() })
     }
 
-    async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        let shape = check(&request, READ_BYTES_MAX)?;
+    fn failed(&self, error: ReadError) -> ApiError {
+        self.service.read_error(error, &self.topic)
+    }
+
+    pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
+        let shape = Shape::of(&request, READ_BYTES_MAX)?;
         match self.once(&request, shape).await {
             // Waiting helps only past the end: trimmed records do not come back.
             Err(ApiError::OffsetOutOfRange { asked, next, .. }) if asked >= next && request.wait_ms > 0 => {
@@ -125,19 +137,21 @@ impl Reader {
         // A read past the end asks the leader, and must not delay the other reads of the connection.
         let _turn =
             if from < self.partition.range().1 { self.service.caller().account.begin_read().await } else { None };
-        let kept =
-            self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.service.read_error(error))?;
+        let kept = self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.failed(error))?;
         let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
-        let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, from)).collect();
-        let (mut answer, mut bytes) =
-            (ConsumeResponse::default(), batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum());
+        let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, self.number, from)).collect();
+        let mut answer = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
+        let mut bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
         if field == Field::Batches {
             answer.batches = batches;
         } else {
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
-            (answer.records, bytes) =
-                self.service.decoder().records(&batches, records_max, bytes_max).map_err(undecodable)?;
+            (answer.records, bytes) = self
+                .service
+                .decoder()
+                .records(self.partition.id(), &batches, records_max, bytes_max)
+                .map_err(undecodable)?;
             next = from + answer.records.len() as u64;
         }
         self.service.traffic().consumed.add(next - from, bytes as u64);
@@ -161,19 +175,13 @@ impl Reader {
 
     /// The offsets of all records from the requested time on.
     pub(crate) async fn since(&self, request: &ConsumeRequest) -> Result<Range<u64>, ApiError> {
-        self.partition.offsets_since(start_time_ms(request)).await.map_err(|error| self.service.read_error(error))
+        self.partition.offsets_since(start_time_ms(request)).await.map_err(|error| self.failed(error))
     }
 
-    /// The end of the log, confirmed by the leader. This node may not have applied everything yet.
+    /// The end of the partition, confirmed by the leader. This node may not have applied everything yet.
     async fn end(&self) -> Result<u64, ApiError> {
-        self.partition.confirmed_range().await.map(|(_, next)| next).map_err(|error| self.service.read_error(error))
+        self.partition.confirmed_range().await.map(|(_, next)| next).map_err(|error| self.failed(error))
     }
-}
-
-/// Checks the request and returns the shape of its answers. See [`Shape::of`] for `bytes`.
-pub(crate) fn check(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
-    default_group(request.group)?;
-    Shape::of(request, bytes)
 }
 
 /// Whether a trim removed the start that was found for the request. A client that asked for an offset gets the error.
@@ -182,7 +190,7 @@ pub(crate) fn is_overtaken(error: &ApiError, request: &ConsumeRequest) -> bool {
     trimmed && request.start() != Start::Offset
 }
 
-/// A time before 1970 means the start of the log.
+/// A time before 1970 means the start of the partition.
 pub(crate) fn start_time_ms(request: &ConsumeRequest) -> u64 {
     u64::try_from(request.start_time_ms).unwrap_or(0)
 }
@@ -206,7 +214,7 @@ pub(crate) enum Field {
 
 impl Shape {
     /// `bytes` is the approximate size of an answer if the request sets no limit.
-    fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
+    pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
         let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
         let field = if request.batches { Field::Batches } else { Field::Records };
         match request.max_records as usize {
@@ -219,8 +227,9 @@ impl Shape {
 }
 
 /// The batch for a reader that begins at the offset `from`.
-fn sent(stored: &seedlog_log::StoredBatch, from: u64) -> StoredBatch {
+fn sent(stored: &seedlog_log::StoredBatch, partition: u32, from: u64) -> StoredBatch {
     StoredBatch {
+        partition,
         batch: stored.batch.bytes().clone(),
         first_offset: stored.first_offset,
         skip: stored.before(from),

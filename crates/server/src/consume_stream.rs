@@ -4,12 +4,11 @@
 //! reader, and a slow reader holds at most one read in memory ([`AHEAD_BYTES`] or one batch). At the end of the log
 //! the stream waits until an entry is applied. It does not poll.
 //!
-//! The stream ends only with an error: OUT_OF_RANGE with the new start if a trim removed the next record, and
-//! UNAVAILABLE when the node stops or is out of service. An offset past the end is no error: the stream waits until the
-//! log reaches it.
+//! The stream ends only with an error: OUT_OF_RANGE with the new start if a trim removed the next record, NOT_FOUND if
+//! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
+//! the stream waits until the partition reaches it.
 
-use crate::consume::{Fetched, Field, Reader, Shape, check, is_overtaken, start_time_ms};
-use crate::service::Service;
+use crate::consume::{Fetched, Field, Reader, Shape, is_overtaken, start_time_ms};
 use crate::traffic::OpenTail;
 use futures_util::Stream;
 use futures_util::stream::unfold;
@@ -44,12 +43,11 @@ struct Tail {
 /// # Errors
 /// If the request is invalid. Nothing is read then.
 pub(crate) fn consume_stream(
-    service: Service,
+    reader: Reader,
     request: ConsumeRequest,
 ) -> Result<impl Stream<Item = Result<ConsumeResponse, ApiError>> + Send + 'static, ApiError> {
-    let reader = Reader::open(&service, &request)?;
-    let shape = check(&request, AHEAD_BYTES)?;
-    let open = service.traffic().begin_tail();
+    let shape = Shape::of(&request, AHEAD_BYTES)?;
+    let open = reader.service.traffic().begin_tail(reader.partition.id());
     let (next, ahead) = (None, VecDeque::new());
     let tail =
         Tail { reader, request, shape, next, delivered: false, ahead, charge: Charge::default(), ended: false, open };
@@ -78,7 +76,11 @@ impl Tail {
             let shape = Shape { field: Field::Records, records_max: AHEAD_RECORDS, bytes_max: AHEAD_BYTES };
             self.ahead = self.read(shape).await?.records.into();
         }
-        Ok(ConsumeResponse { record: self.ahead.pop_front(), ..ConsumeResponse::default() })
+        Ok(ConsumeResponse {
+            record: self.ahead.pop_front(),
+            topic_id: self.reader.topic_id,
+            ..ConsumeResponse::default()
+        })
     }
 
     /// Returns at least one record, and waits for it if necessary.
@@ -101,7 +103,7 @@ impl Tail {
                 self.reader.while_in_service(self.reader.partition.wait_for(from)).await?;
             }
             // The access control list may have changed since the stream began.
-            self.reader.partition = self.reader.service.open(Action::Consume, &self.request.log)?;
+            self.reader.service.open(Action::Consume, &self.request.topic)?;
             match self.reader.fetch(from, shape).await {
                 Ok(Fetched { answer, next, charge }) => {
                     self.charge = charge;

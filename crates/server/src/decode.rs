@@ -4,6 +4,7 @@ use crate::limits::READ_RECORDS_MAX;
 use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{Record, StoredBatch};
+use seedlog_log::PartitionId;
 use seedlog_records::{BadBatch, Batch, Compression, Records};
 use seedlog_runtime::memory::Budget;
 use std::collections::VecDeque;
@@ -17,8 +18,8 @@ const CACHED_MAX: usize = 256;
 /// Keeps the last decompressed batches, so that a client that reads record by record does not decompress each time.
 #[derive(Default)]
 pub(crate) struct Decoder {
-    /// By first offset, the newest first. A committed batch never changes.
-    cache: Mutex<VecDeque<(u64, Records)>>,
+    /// By partition id and first offset, the newest first. A committed batch never changes, and no id is used twice.
+    cache: Mutex<VecDeque<((PartitionId, u64), Records)>>,
 }
 
 impl Decoder {
@@ -26,13 +27,14 @@ impl Decoder {
     /// The second value is the encoded length of these records.
     pub fn records(
         &self,
+        partition: PartitionId,
         batches: &[StoredBatch],
         records_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<Record>, usize), BadBatch> {
         let (mut out, mut bytes, mut elements) = (Vec::new(), 0, 0);
         for stored in batches {
-            let records = self.decompressed(stored)?;
+            let records = self.decompressed(partition, stored)?;
             let all = records.bytes();
             let shares = |part: &[u8]| all.len() <= SHARED_BYTES_MAX.max(2 * bytes_max.max(part.len()));
             for record in records.from(stored.skip) {
@@ -44,7 +46,7 @@ impl Decoder {
                 let record = stored.record(record, |part| {
                     if shares(part) { all.slice_ref(part) } else { Bytes::copy_from_slice(part) }
                 });
-                elements += 1 + record.headers.len() + record.origins.len();
+                elements += 1 + record.headers.len();
                 out.push(record);
                 if out.len() >= records_max || elements >= READ_RECORDS_MAX {
                     return Ok((out, bytes));
@@ -54,18 +56,19 @@ impl Decoder {
         Ok((out, bytes))
     }
 
-    fn decompressed(&self, stored: &StoredBatch) -> Result<Records, BadBatch> {
+    fn decompressed(&self, partition: PartitionId, stored: &StoredBatch) -> Result<Records, BadBatch> {
         let batch = Batch::parse(stored.batch.clone())?;
         if batch.compression()? == Compression::None {
             return batch.records(DECOMPRESSED_BYTES_MAX);
         }
+        let key = (partition, stored.first_offset);
         let cache = || self.cache.lock().expect("no holder panics");
-        if let Some((_, records)) = cache().iter().find(|(first_offset, _)| *first_offset == stored.first_offset) {
+        if let Some((_, records)) = cache().iter().find(|(cached, _)| *cached == key) {
             return Ok(records.clone());
         }
         let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
         let (mut cache, mut bytes) = (cache(), 0);
-        cache.push_front((stored.first_offset, records.clone()));
+        cache.push_front((key, records.clone()));
         cache.truncate(CACHED_MAX);
         cache.retain(|(_, records)| {
             bytes += records.bytes().len();

@@ -4,11 +4,13 @@ use crate::program::finding;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
-    Certainty, DiagnoseRequest, DiagnoseResponse, Finding, SetLogLevelsRequest, SetLogLevelsResponse,
+    Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, SetLogLevelsRequest, SetLogLevelsResponse,
 };
 use seedlog_raft::{Monitor, SyncLatency, Unready};
 use seedlog_runtime::{blocking, clock};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// A disk that hangs must not hide the other findings.
 const FILES_READ_WITHIN: Duration = Duration::from_secs(3);
@@ -30,9 +32,10 @@ impl Service {
     pub async fn diagnose(&self, request: DiagnoseRequest) -> Result<DiagnoseResponse, ApiError> {
         self.open_cluster()?;
         let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
+        answer.findings.extend(self.held_back().map(held_back));
         if let Some(program) = self.program() {
             let looking = program.clone();
-            let found = clock::timeout(FILES_READ_WITHIN, blocking(move || looking.findings())).await;
+            let found = clock::timeout(FILES_READ_WITHIN, in_turn(self.diagnoses(), move || looking.findings())).await;
             answer.findings.extend(found.unwrap_or_else(|_| {
                 let what = format!("the node could not read its files within {FILES_READ_WITHIN:?}");
                 vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk, and what the kernel logs about it")]
@@ -50,6 +53,16 @@ impl Service {
         answer.clock_ms = clock::wall_ms();
         Ok(answer)
     }
+}
+
+/// Runs blocking work with a permit. The work keeps the permit, because it goes on when the caller stops waiting.
+async fn in_turn<R: Send + 'static>(turns: Arc<Semaphore>, work: impl FnOnce() -> R + Send + 'static) -> R {
+    let turn = turns.acquire_owned().await.expect("it is never closed");
+    blocking(move || {
+        let _turn = turn;
+        work()
+    })
+    .await
 }
 
 /// What the node itself knows.
@@ -85,17 +98,42 @@ fn findings(node: &Monitor) -> Vec<Finding> {
     found
 }
 
+fn held_back(HeldBack { bytes, topics }: HeldBack) -> Finding {
+    let what = format!(
+        "deleted records still take {} MiB, because the oldest segment also has records of these topics: {}",
+        bytes >> 20,
+        topics.join(", ")
+    );
+    finding("SPACE_HELD_BACK", Certainty::Certain, what, "trim these topics, or give them a retention")
+}
+
 fn unready(why: &Unready) -> Finding {
     let (certainty, advice) = match why {
         Unready::Removed { .. } => (Certainty::Certain, "stop the node, or take it back as described"),
         Unready::NoMajority { .. } => {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
-        Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the log"),
+        Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
         Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
         Unready::NoLeader | Unready::CatchingUp => {
             (Certainty::Possible, "an election or a start takes some seconds: look again after a minute")
         }
     };
     finding("NOT_READY", certainty, format!("the node is not ready: {why}"), advice)
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+
+    #[tokio::test]
+    async fn work_that_hangs_keeps_its_turn_after_the_caller_has_left() {
+        let turns = Arc::new(Semaphore::new(1));
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        assert_eq!(in_turn(turns.clone(), move || released.recv()).now_or_never(), None);
+        assert_eq!(turns.available_permits(), 0);
+        drop(release);
+        assert_eq!(in_turn(turns, || 7).await, 7);
+    }
 }

@@ -1,5 +1,6 @@
 //! Translates the errors of the node into those of the API.
 
+use crate::open::name_or_default;
 use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -7,18 +8,18 @@ use seedlog_log::Refusal;
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 
 impl Service {
-    /// Translates the error of a produce. Logs a full disk once, until records are accepted again.
-    pub(crate) fn produce_error(&self, error: ProduceError) -> ApiError {
+    /// Translates the error of a write to `topic`. Logs a full disk once, until records are accepted again.
+    pub(crate) fn produce_error(&self, error: ProduceError, topic: &str) -> ApiError {
         if let ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
             && self.is_first_without_room()
         {
             tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
         }
-        self.explained(produce(error))
+        self.explained(produce(error, name_or_default(topic)))
     }
 
-    pub(crate) fn read_error(&self, error: ReadError) -> ApiError {
-        self.explained(read(error))
+    pub(crate) fn read_error(&self, error: ReadError, topic: &str) -> ApiError {
+        self.explained(read(error, name_or_default(topic)))
     }
 
     /// Says why there is no leader, if this state probably lasts.
@@ -28,10 +29,9 @@ impl Service {
         why.map_or(error, |why| ApiError::NotReady { what: why.to_string() })
     }
 
-    pub(crate) fn trim_error(&self, error: TrimError) -> ApiError {
+    pub(crate) fn trim_error(&self, error: TrimError, topic: &str) -> ApiError {
         match error {
-            TrimError::Produce(error) => self.produce_error(error),
-            TrimError::Log(error) => unreadable(error),
+            TrimError::Produce(error) => self.produce_error(error, topic),
             // The trim is committed; this node did not free the space yet.
             TrimError::Stopped(_) => ApiError::OutcomeUnknown,
         }
@@ -79,14 +79,14 @@ fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> boo
     }
 }
 
-fn produce(error: ProduceError) -> ApiError {
+fn produce(error: ProduceError, topic: &str) -> ApiError {
     match error {
         ProduceError::Empty => ApiError::EmptyRequest,
         ProduceError::TooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
         ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
             ApiError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
         }
-        ProduceError::Refused(refusal) => refused(refusal),
+        ProduceError::Refused(refusal) => refused(refusal, topic.to_owned()),
         ProduceError::Unreadable { reason } => ApiError::Malformed { what: reason },
         ProduceError::NotLeader { .. } => ApiError::NoLeader,
         ProduceError::Busy { reason } => ApiError::NotReady { what: reason },
@@ -98,21 +98,28 @@ fn produce(error: ProduceError) -> ApiError {
     }
 }
 
-fn refused(refusal: Refusal) -> ApiError {
+fn refused(refusal: Refusal, name: String) -> ApiError {
     match refusal {
         Refusal::ExpectedOffset { expected, next } => ApiError::ExpectedOffset { expected, next },
         Refusal::Fenced { given, current } => ApiError::Fenced { given, current },
         Refusal::SequenceTooOld { sequence, expected } => ApiError::SequenceTooOld { sequence, expected },
         Refusal::SequenceGap { sequence, expected } => ApiError::SequenceGap { sequence, expected },
-        Refusal::ProducerForgotten { known_end, forgotten_end, log_end } => {
-            ApiError::ProducerForgotten { known_end, forgotten_end, log_end }
-        }
+        Refusal::EpochTooOld { epoch, current } => ApiError::EpochTooOld { epoch, current },
+        Refusal::ProducerForgotten { id } => ApiError::ProducerForgotten { id },
+        Refusal::ProducerExists => ApiError::NotReady { what: "the random producer id is taken".to_owned() },
+        // The topic existed when this node proposed the entry.
+        Refusal::UnknownTopic => ApiError::TopicDeleted { name },
+        Refusal::TopicExists => ApiError::TopicExists { name },
+        Refusal::Mirrored => ApiError::Mirrored { name },
+        Refusal::NotMirrored => ApiError::NotMirrored { name },
+        Refusal::Topic(bad) => ApiError::TopicRefused { what: bad.to_string() },
     }
 }
 
-fn read(error: ReadError) -> ApiError {
+fn read(error: ReadError, topic: &str) -> ApiError {
     match error {
         ReadError::OutOfRange { asked, first, next } => ApiError::OffsetOutOfRange { asked, first, next },
+        ReadError::Deleted => ApiError::TopicDeleted { name: topic.to_owned() },
         ReadError::NotLeader { .. } => ApiError::NoLeader,
         ReadError::NoQuorum { reason } => {
             tracing::debug!(reason, "a read got no answer from a majority");

@@ -2,6 +2,7 @@
 
 use crate::backup::backup;
 use crate::call::{self, Call, Method};
+use crate::consume::Reader;
 use crate::consume_stream::consume_stream;
 use crate::leader_hint;
 use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
@@ -15,12 +16,13 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::admin_server::{Admin, AdminServer};
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, ConsumeRequest, ConsumeResponse, DescribeRequest, DescribeResponse, DiagnoseRequest,
-    DiagnoseResponse, FenceRequest, FenceResponse, GetServersRequest, GetServersResponse, ProduceRequest,
-    ProduceResponse, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse, RemoveServerRequest, RemoveServerResponse,
-    ReplaceServerRequest, ReplaceServerResponse, ScrubRequest, ScrubResponse, SetLogLevelsRequest,
-    SetLogLevelsResponse, SetRetentionRequest, SetRetentionResponse, TransferLeaderRequest, TransferLeaderResponse,
-    TrimRequest, TrimResponse,
+    BackupRequest, BackupResponse, ConsumeRequest, ConsumeResponse, ContinueAtRequest, ContinueAtResponse,
+    CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest, DeleteTopicResponse, DescribeTopicRequest,
+    DescribeTopicResponse, DiagnoseRequest, DiagnoseResponse, GetServersRequest, GetServersResponse, ListTopicsRequest,
+    ListTopicsResponse, ProduceRequest, ProduceResponse, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse,
+    RegisterProducerRequest, RegisterProducerResponse, RemoveServerRequest, RemoveServerResponse, ReplaceServerRequest,
+    ReplaceServerResponse, ScrubRequest, ScrubResponse, SetLogLevelsRequest, SetLogLevelsResponse, SetTopicRequest,
+    SetTopicResponse, TransferLeaderRequest, TransferLeaderResponse, TrimRequest, TrimResponse,
 };
 use seedlog_runtime::rpc::{Services, is_undecodable, wire, wire_stream};
 use std::sync::Arc;
@@ -39,6 +41,8 @@ pub fn add_log(services: Services, service: Service) -> Services {
     let log = LogServer::new(grpc.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    #[cfg(not(madsim))]
+    let log = crate::only_writes_large::OnlyWritesLarge(log);
     let undecodable = move |path: &str| {
         let name = path.rsplit('/').next().unwrap_or_default();
         if let Some(method) = Method::named(name) {
@@ -100,11 +104,11 @@ impl Grpc {
     }
 
     /// Answers a call that has one request and a stream of answers.
-    fn stream<Q, A, S>(
+    async fn stream<Q, A, S>(
         &self,
         method: Method,
         request: Request<Q>,
-        run: impl FnOnce(Service, Q) -> Result<S, ApiError>,
+        run: impl AsyncFnOnce(Service, Q) -> Result<S, ApiError>,
     ) -> Result<Response<Answers<A>>, Status>
     where
         Q: Message + Default,
@@ -112,7 +116,8 @@ impl Grpc {
         S: Stream<Item = Result<A, ApiError>> + Send + 'static,
     {
         let (service, call) = self.begin(method, &request);
-        match received(request).and_then(|request| run(service, request)) {
+        let answers = async { run(service, received(request)?).await };
+        match answers.await {
             Ok(answers) => {
                 Ok(Response::new(wire_stream(call::Answers::new(answers, Some(call)).map_err(Status::from)).boxed()))
             }
@@ -145,7 +150,8 @@ impl Log for Grpc {
         &self,
         request: Request<ConsumeRequest>,
     ) -> Result<Response<Self::ConsumeStreamStream>, Status> {
-        self.stream(Method::ConsumeStream, request, consume_stream)
+        let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request);
+        self.stream(Method::ConsumeStream, request, tail).await
     }
 
     async fn produce_stream(
@@ -158,6 +164,13 @@ impl Log for Grpc {
         seedlog_runtime::spawn(pump(service.clone(), requests, sender));
         let answers = Response::new(wire_stream(ReceiverStream::new(answers)).boxed());
         Ok(leader_hint::with_hint(&service, answers))
+    }
+
+    async fn register_producer(
+        &self,
+        request: Request<RegisterProducerRequest>,
+    ) -> Result<Response<RegisterProducerResponse>, Status> {
+        self.hinted(Method::RegisterProducer, request, Service::register_producer).await
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {
@@ -181,19 +194,37 @@ impl Admin for Grpc {
         self.hinted(Method::Trim, request, Service::trim).await
     }
 
-    async fn set_retention(
+    async fn continue_at(&self, request: Request<ContinueAtRequest>) -> Result<Response<ContinueAtResponse>, Status> {
+        self.hinted(Method::ContinueAt, request, Service::continue_at).await
+    }
+
+    async fn create_topic(
         &self,
-        request: Request<SetRetentionRequest>,
-    ) -> Result<Response<SetRetentionResponse>, Status> {
-        self.hinted(Method::SetRetention, request, Service::set_retention).await
+        request: Request<CreateTopicRequest>,
+    ) -> Result<Response<CreateTopicResponse>, Status> {
+        self.hinted(Method::CreateTopic, request, Service::create_topic).await
     }
 
-    async fn fence(&self, request: Request<FenceRequest>) -> Result<Response<FenceResponse>, Status> {
-        self.hinted(Method::Fence, request, Service::fence).await
+    async fn list_topics(&self, request: Request<ListTopicsRequest>) -> Result<Response<ListTopicsResponse>, Status> {
+        self.hinted(Method::ListTopics, request, Service::list_topics).await
     }
 
-    async fn describe(&self, request: Request<DescribeRequest>) -> Result<Response<DescribeResponse>, Status> {
-        self.hinted(Method::Describe, request, Service::describe).await
+    async fn describe_topic(
+        &self,
+        request: Request<DescribeTopicRequest>,
+    ) -> Result<Response<DescribeTopicResponse>, Status> {
+        self.hinted(Method::DescribeTopic, request, Service::describe_topic).await
+    }
+
+    async fn set_topic(&self, request: Request<SetTopicRequest>) -> Result<Response<SetTopicResponse>, Status> {
+        self.hinted(Method::SetTopic, request, Service::set_topic).await
+    }
+
+    async fn delete_topic(
+        &self,
+        request: Request<DeleteTopicRequest>,
+    ) -> Result<Response<DeleteTopicResponse>, Status> {
+        self.hinted(Method::DeleteTopic, request, Service::delete_topic).await
     }
 
     async fn remove_server(
@@ -239,11 +270,11 @@ impl Admin for Grpc {
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<Self::ScrubStream>, Status> {
-        self.stream(Method::Scrub, request, scrub)
+        self.stream(Method::Scrub, request, async |service, request| scrub(service, request)).await
     }
 
     async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
-        self.stream(Method::Backup, request, backup)
+        self.stream(Method::Backup, request, async |service, request| backup(service, request)).await
     }
 }
 

@@ -22,7 +22,10 @@ mod health;
 pub mod http;
 mod leader_hint;
 mod limits;
+#[cfg(not(madsim))]
+mod only_writes_large;
 mod open;
+mod partitioning;
 mod produce;
 mod produce_stream;
 mod program;
@@ -31,7 +34,9 @@ mod reflection;
 mod scrub;
 mod servers;
 mod service;
+mod similar;
 mod stopping;
+mod topics;
 mod traffic;
 
 pub use client_addrs::{BadClientAddrs, ClientAddrs};

@@ -2,20 +2,22 @@
 //! refusal. No other module of this crate can reach the node, so a handler without a check does not compile.
 //!
 //! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
+//!
+//! The permission depends only on the name, and its check comes first. So a refusal does not tell whether a topic
+//! exists.
 
 use crate::service::Service;
-use seedlog_api::ApiError;
-use seedlog_auth::{Acl, Action, Identity};
-use seedlog_raft::{Monitor, Node, Partition};
+use crate::similar::similar;
+use seedlog_api::{ApiError, DEFAULT_TOPIC, check_topic_name};
+use seedlog_auth::{ANY_TOPIC, Acl, Action, CLUSTER, Identity};
+use seedlog_log::{TopicChange, TopicId, TopicInfo};
+use seedlog_raft::{Monitor, Node, Partition, Topic};
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{Caller, Guard};
 use std::sync::Arc;
 use tonic::Status;
 
-/// The longest name of a log. Each refusal repeats the name in the answer and in the node's log.
-const LOG_NAME_BYTES_MAX: usize = 256;
-
-/// A caller who may do any of these may also see the servers and the state of the log.
+/// A caller who may do any of these with a topic may also describe this topic, and see the servers.
 const ANY: [Action; 3] = [Action::Consume, Action::Produce, Action::Admin];
 
 /// A node of which other modules see only the status.
@@ -33,48 +35,183 @@ impl GuardedNode {
 }
 
 impl Service {
-    /// Opens the partition of `topic` for `action`.
+    /// Opens the name `topic` for `action`.
     ///
     /// # Errors
-    /// If the caller may not do this, expects another cluster, or names an unknown topic.
-    pub(crate) fn open(&self, action: Action, topic: &str) -> Result<Partition, ApiError> {
-        self.check(&[action], topic).map(Node::partition)
+    /// If the caller may not do this, expects another cluster, or gives a name that no topic can have.
+    pub(crate) fn open<'a>(&'a self, action: Action, topic: &'a str) -> Result<Opened<'a>, ApiError> {
+        self.open_for_one_of(&[action], topic)
     }
 
     /// As [`Service::open`], to describe the topic. Each permission for the topic allows that.
-    pub(crate) fn open_to_describe(&self, topic: &str) -> Result<Partition, ApiError> {
-        self.check(&ANY, topic).map(Node::partition)
+    pub(crate) fn open_to_describe<'a>(&'a self, topic: &'a str) -> Result<Opened<'a>, ApiError> {
+        self.open_for_one_of(&ANY, topic)
     }
 
-    /// Opens the whole node for an administrator.
+    fn open_for_one_of<'a>(&'a self, actions: &[Action], topic: &'a str) -> Result<Opened<'a>, ApiError> {
+        if !topic.is_empty() {
+            check_topic_name(topic).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
+        }
+        let name = name_or_default(topic);
+        Ok(Opened { node: self.check(actions, name)?, service: self, name })
+    }
+
+    /// Opens the whole node, with all topics, for an administrator of the cluster.
     pub(crate) fn open_cluster(&self) -> Result<&Node, ApiError> {
-        self.check(&[Action::Admin], "")
+        self.check(&[Action::Admin], CLUSTER)
     }
 
-    /// Opens the status of the cluster for a caller with any permission.
+    /// Opens the status of the cluster for a caller with any permission. An answer may name only the topics that pass
+    /// [`Service::may_see`].
     pub(crate) fn open_status(&self) -> Result<&Monitor, ApiError> {
-        self.check(&ANY, "").map(Node::monitor)
+        self.check(&ANY, ANY_TOPIC).map(Node::monitor)
+    }
+
+    /// The topics that the caller may use, with all that was acknowledged before this call.
+    pub(crate) async fn open_list(&self) -> Result<Vec<TopicInfo>, ApiError> {
+        let node = self.check(&ANY, ANY_TOPIC)?;
+        node.topics().confirm().await.map_err(|error| self.read_error(error, ""))?;
+        Ok(node.monitor().topics().into_iter().filter(|topic| self.may_see(&topic.name)).collect())
+    }
+
+    /// Registers a producer for a caller that may write to any topic, and returns the producer's id.
+    pub(crate) async fn open_producer(&self) -> Result<u64, ApiError> {
+        let topics = self.check(&[Action::Produce], ANY_TOPIC)?.topics();
+        topics.register_producer().await.map_err(|error| self.produce_error(error, ""))
+    }
+
+    /// Whether the caller may learn that `topic` exists. The answer no does not count as a refused call.
+    pub(crate) fn may_see(&self, topic: &str) -> bool {
+        let Some(acl) = self.acl() else { return true };
+        let client = self.caller().identity.as_ref().filter(|identity| identity.is_client);
+        let client = client.map(|client| Identity::new(&client.subject));
+        client.is_some_and(|client| ANY.iter().any(|action| acl.allows(&client, *action, topic)))
     }
 
     /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.
-    fn check(&self, actions: &[Action], log: &str) -> Result<&Node, ApiError> {
-        if log.len() > LOG_NAME_BYTES_MAX {
-            let what = format!("the name of the log has {} bytes, the limit is {LOG_NAME_BYTES_MAX}", log.len());
-            return Err(ApiError::Malformed { what });
-        }
-        permit(self.acl(), self.caller(), actions, log)?;
+    fn check(&self, actions: &[Action], object: &str) -> Result<&Node, ApiError> {
+        permit(self.acl(), self.caller(), actions, object)?;
         self.caller().account.promote(Rank::Client);
         self.check_cluster()?;
-        // There is one log, and its name is empty.
-        if log.is_empty() { Ok(&self.node().0) } else { Err(ApiError::UnknownLog { name: log.to_owned() }) }
+        Ok(&self.node().0)
     }
 }
 
-/// Checks that the caller is a client and may do one of the `actions` with `log`.
-fn permit(acl: Option<&Acl>, caller: &Caller, actions: &[Action], log: &str) -> Result<(), ApiError> {
+/// The name that the field `topic` of a request stands for.
+pub(crate) fn name_or_default(topic: &str) -> &str {
+    if topic.is_empty() { DEFAULT_TOPIC } else { topic }
+}
+
+/// The name of a topic that the caller may use. The topic need not exist. In all methods, `id` is the topic id of the
+/// request: a topic with the same name and another id does not count.
+pub(crate) struct Opened<'a> {
+    service: &'a Service,
+    node: &'a Node,
+    name: &'a str,
+}
+
+impl Opened<'_> {
+    pub fn name(&self) -> &str {
+        self.name
+    }
+
+    /// The topic as this node knows it. The cluster may have deleted this topic.
+    pub fn local(&self, id: Option<TopicId>) -> Option<Topic> {
+        self.node.topics().local(self.name).filter(|topic| id.is_none_or(|id| id == topic.id()))
+    }
+
+    /// The topic after all changes that were acknowledged before this call. Asks the leader.
+    pub async fn confirmed(&self, id: Option<TopicId>) -> Result<Topic, ApiError> {
+        // The box keeps the futures of those calls small that do not come here.
+        Box::pin(self.node.topics().confirm()).await.map_err(|error| self.service.read_error(error, self.name))?;
+        self.local(id).ok_or_else(|| if id.is_some() { self.deleted() } else { self.unknown() })
+    }
+
+    /// The topic for a read or a change. Asks the leader unless the id leaves no doubt, because this node may still
+    /// know a deleted topic with the same name.
+    pub async fn topic(&self, id: Option<TopicId>) -> Result<Topic, ApiError> {
+        match self.local(id) {
+            Some(topic) if id.is_some() || self.name == DEFAULT_TOPIC => Ok(topic),
+            _ => self.confirmed(id).await,
+        }
+    }
+
+    /// As [`Opened::topic`], for the partition with this `number`, or the only one.
+    pub async fn partition(&self, id: Option<TopicId>, number: Option<u32>) -> Result<Target, ApiError> {
+        let topic = self.topic(id).await?;
+        match self.partition_of(&topic, number) {
+            // The partition may be newer than the state of this node.
+            Err(ApiError::UnknownPartition { .. }) => {
+                self.partition_of(&self.confirmed(Some(topic.id())).await?, number)
+            }
+            found => found,
+        }
+    }
+
+    /// The partition of `topic` with this `number`, or the only one. Does not ask the leader.
+    pub fn partition_of(&self, topic: &Topic, number: Option<u32>) -> Result<Target, ApiError> {
+        let (name, partitions) = (|| self.name.to_owned(), topic.partitions());
+        if number.is_none() && partitions > 1 {
+            return Err(ApiError::PartitionRequired { name: name(), partitions });
+        }
+        let number = number.unwrap_or(0);
+        match topic.partition(number) {
+            Some(partition) => Ok(Target { partition, topic_id: topic.id(), number }),
+            None => Err(ApiError::UnknownPartition { name: name(), partition: number, partitions }),
+        }
+    }
+
+    /// As [`Opened::confirmed`], but creates a missing topic for a write of `producer`, if the settings allow this.
+    pub async fn confirmed_or_created(&self, producer: Option<u64>) -> Result<Topic, ApiError> {
+        match self.confirmed(None).await {
+            Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() => {}
+            found => return found,
+        }
+        // Each topic knows all producers.
+        let is_known = |id| self.node.topics().local(DEFAULT_TOPIC).is_some_and(|topic| topic.producer(id).is_some());
+        if let Some(id) = producer.filter(|id| !is_known(*id)) {
+            return Err(ApiError::ProducerForgotten { id });
+        }
+        match self.create(TopicChange::default()).await {
+            Ok(_) | Err(ApiError::TopicExists { .. }) => self.confirmed(None).await,
+            // Only the creation is in doubt. No record was proposed, so the caller can try again.
+            Err(ApiError::OutcomeUnknown) => Err(ApiError::NoLeader),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub async fn create(&self, settings: TopicChange) -> Result<TopicInfo, ApiError> {
+        let created = self.node.topics().create(self.name, settings).await;
+        let created = created.map_err(|error| self.service.produce_error(error, self.name))?;
+        tracing::info!(topic = self.name, partitions = created.partitions.len(), "a client has created a topic");
+        Ok(created)
+    }
+
+    pub fn deleted(&self) -> ApiError {
+        ApiError::TopicDeleted { name: self.name.to_owned() }
+    }
+
+    fn unknown(&self) -> ApiError {
+        let names = self.node.monitor().topic_names();
+        let similar = similar(self.name, &names).find(|name| self.service.may_see(name));
+        ApiError::UnknownTopic { name: self.name.to_owned(), similar: similar.map(str::to_owned) }
+    }
+}
+
+/// The partition that a request reads or writes.
+#[derive(Clone)]
+pub(crate) struct Target {
+    pub partition: Partition,
+    pub topic_id: TopicId,
+    /// The number of the partition in its topic.
+    pub number: u32,
+}
+
+/// Checks that the caller is a client and may do one of the `actions` with `object`.
+fn permit(acl: Option<&Acl>, caller: &Caller, actions: &[Action], object: &str) -> Result<(), ApiError> {
     let Some(acl) = acl else { return Ok(()) };
     let client = caller.identity.as_ref().filter(|identity| identity.is_client).ok_or(ApiError::Unauthenticated)?;
-    let allowed = acl.check(&Identity::new(&client.subject), actions, log, shown(caller.address));
+    let allowed = acl.check(&Identity::new(&client.subject), actions, object, shown(caller.address));
     allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() })
 }
 
@@ -84,7 +221,7 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 
 /// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
 /// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing
-/// with the log cannot make the node read records.
+/// with any topic cannot make the node read records.
 pub fn guard(acl: Option<Acl>) -> Guard {
     Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
 }
@@ -96,14 +233,14 @@ fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> 
         let Some(acl) = acl else { return Ok(Rank::Node) };
         let node = caller.identity.as_ref().filter(|identity| identity.is_node);
         let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not that of a node"))?;
-        let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], "", shown(caller.address));
+        let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], CLUSTER, shown(caller.address));
         return allowed.map(|()| Rank::Node).map_err(|refused| Status::permission_denied(refused.to_string()));
     }
     // `GetServers` has its own answer for a caller without rights.
     if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
         return Ok(Rank::Stranger);
     }
-    match permit(acl, caller, &ANY, "") {
+    match permit(acl, caller, &ANY, ANY_TOPIC) {
         Ok(()) => Ok(Rank::Client),
         Err(ApiError::Unauthenticated) => Ok(Rank::Stranger),
         Err(refused) => Err(refused.into()),

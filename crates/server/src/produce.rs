@@ -1,15 +1,25 @@
-//! `log.v1.Produce`: checks a request and appends its records.
+//! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
 use crate::limits::{HEADERS_MAX, Limits};
+use crate::open::{Opened, Target};
+use crate::partitioning;
 use crate::service::Service;
-use bytes::Bytes;
-use seedlog_api::v1::{ProduceRequest, ProduceResponse};
+use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, ELEMENTS_MAX, encode, is_field};
 use seedlog_auth::Action;
-use seedlog_log::{Append, Conditions, PRODUCER_ID_BYTES_MAX, ProducerSequence};
-use seedlog_raft::Produced;
-use seedlog_records::{Batch, Compression, HEADER_BYTES};
+use seedlog_log::{Append, Conditions, Refusal, TopicId};
+use seedlog_raft::{ProduceError, Produced, Topic};
+use seedlog_records::{Batch, Compression, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::{blocking, clock};
+
+/// A valid request.
+pub(crate) struct Write<'a> {
+    service: &'a Service,
+    opened: Opened<'a>,
+    topic_id: Option<TopicId>,
+    partition: Option<u32>,
+    pub append: Append,
+}
 
 impl Service {
     /// Appends the record or the batch, all of it or nothing, if the request's conditions hold. Returns when it is
@@ -17,76 +27,152 @@ impl Service {
     ///
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the records may or may not be in the log.
-    pub async fn produce(&self, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
-        let partition = self.open(Action::Produce, &request.log)?;
+    pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
+        let name = std::mem::take(&mut request.topic);
+        let write = self.checked(self.open(Action::Produce, &name)?, request).await?;
         if self.stopping().is_set() {
             return Err(ApiError::ShuttingDown);
         }
-        let batch = self.checked(unchecked(request)?).await?;
-        let bytes = self.traffic().requested(&batch);
-        let produced = partition.produce_for(self.trace(), batch).await;
-        produced.map(|produced| self.appended(produced, bytes)).map_err(|error| self.produce_error(error))
+        let mut target = write.target().await?;
+        let bytes = self.traffic().requested(&write.append);
+        let mut may_resolve_again = write.topic_id.is_none();
+        loop {
+            match target.partition.produce_for(self.trace(), write.append.clone()).await {
+                Ok(produced) => return Ok(self.appended(produced, &target, bytes)),
+                // This node knew a deleted topic, and nothing was appended. The request means the current topic.
+                Err(ProduceError::Refused(Refusal::UnknownTopic)) if may_resolve_again => {
+                    (target, may_resolve_again) = (Box::pin(write.confirmed_target()).await?, false);
+                }
+                Err(error) => return Err(self.produce_error(error, &name)),
+            }
+        }
     }
 
-    /// Checks the records. A small compressed batch can take milliseconds, so it does not use the threads of Raft.
-    pub(crate) async fn checked(&self, Append { conditions, batch }: Append) -> Result<Append, ApiError> {
-        let batch = if batch.compression()? == Compression::None {
-            check(batch, self.limits())
-        } else {
-            let (turn, limits) = (self.decompressions().acquire_owned().await, self.limits().clone());
-            blocking(move || (check(batch, &limits), turn).0).await
-        };
-        Ok(Append { conditions, batch: batch? })
+    /// # Errors
+    /// Any [`ApiError`]. A caller can always try again, since an unused id does no harm.
+    pub async fn register_producer(
+        &self,
+        RegisterProducerRequest {}: RegisterProducerRequest,
+    ) -> Result<RegisterProducerResponse, ApiError> {
+        Ok(RegisterProducerResponse { producer_id: self.open_producer().await? })
+    }
+
+    /// Checks the fields and the records of a request to the topic `opened`.
+    pub(crate) async fn checked<'a>(
+        &'a self,
+        opened: Opened<'a>,
+        request: ProduceRequest,
+    ) -> Result<Write<'a>, ApiError> {
+        let ProduceRequest { topic_id, partition, mirror, .. } = request;
+        if mirror {
+            self.open(Action::Admin, opened.name())?;
+        }
+        let append = unchecked(request)?;
+        let append = Append { batch: self.examine(append.batch, check).await?, ..append };
+        Ok(Write { service: self, opened, topic_id, partition, append })
+    }
+
+    /// Lets `read` go through the records. A small compressed batch can take milliseconds, so it does not use the
+    /// threads of Raft.
+    async fn examine<T: Send + 'static>(
+        &self,
+        batch: Batch,
+        read: impl FnOnce(Batch, &Limits) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        if batch.compression()? == Compression::None {
+            return read(batch, self.limits());
+        }
+        let (turn, limits) = (self.decompressions().acquire_owned().await, self.limits().clone());
+        blocking(move || (read(batch, &limits), turn).0).await
     }
 
     /// Counts the records, and returns the answer to their request. `bytes` is their size.
-    pub(crate) fn appended(&self, produced: Produced, bytes: u64) -> ProduceResponse {
+    pub(crate) fn appended(&self, produced: Produced, target: &Target, bytes: u64) -> ProduceResponse {
         let Produced { first_offset, count, repeated, .. } = produced;
         if !repeated {
             self.traffic().produced.add(count.into(), bytes);
             self.has_room();
         }
-        ProduceResponse { offset: first_offset, count, repeated, error: None }
+        let (partition, topic_id) = (target.number, target.topic_id);
+        ProduceResponse { offset: first_offset, count, repeated, partition, topic_id, error: None }
     }
 }
 
-/// Reads the fields of a request, and encodes its records if the client has not. [`Service::checked`] must follow.
-pub(crate) fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
-    default_group(request.group)?;
-    let mut conditions =
-        Conditions { expected_offset: request.expected_offset, fencing_token: request.fencing_token, producer: None };
+impl Write<'_> {
+    /// The partition according to this node. If its topic is deleted, the log will refuse the records. Only an error
+    /// needs the leader.
+    pub async fn target(&self) -> Result<Target, ApiError> {
+        if let Some(topic) = self.opened.local(self.topic_id)
+            && let Ok(target) = self.target_in(&topic).await
+        {
+            return Ok(target);
+        }
+        Box::pin(self.confirmed_target()).await
+    }
+
+    /// The partition according to the leader. Creates a missing topic only if a new topic would accept this request.
+    pub async fn confirmed_target(&self) -> Result<Target, ApiError> {
+        let (conditions, producer) = (&self.append.conditions, self.append.batch.producer());
+        let suits_new_topic = self.topic_id.is_none()
+            && !conditions.mirror
+            && self.partition.unwrap_or(0) == 0
+            && conditions.expected_offset.unwrap_or(0) == 0
+            && producer.is_none_or(|producer| producer.sequence == 0);
+        let topic = match suits_new_topic {
+            true => self.opened.confirmed_or_created(producer.map(|producer| producer.id)).await?,
+            false => self.opened.confirmed(self.topic_id).await?,
+        };
+        self.target_in(&topic).await
+    }
+
+    async fn target_in(&self, topic: &Topic) -> Result<Target, ApiError> {
+        let (Append { conditions, batch, .. }, partitions) = (&self.append, topic.partitions());
+        // A sequence and an expected offset hold for one partition, so the server must not choose another one for a
+        // retry.
+        let is_conditional = || conditions.expected_offset.is_some() || batch.producer().is_some();
+        if self.partition.is_some() || partitions <= 1 || is_conditional() {
+            return self.opened.partition_of(topic, self.partition);
+        }
+        let of_keys = move |batch, limits: &Limits| partitioning::of_keys(&batch, partitions, limits.batch_bytes_max);
+        let number = self.service.examine(batch.clone(), of_keys).await?;
+        let number = number.unwrap_or_else(|| self.service.round_robin().next(topic.id(), partitions));
+        self.opened.partition_of(topic, Some(number))
+    }
+}
+
+/// Reads the fields of a request, and encodes its records if the client has not. [`check`] must follow.
+fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
+    let ProduceRequest { expected_offset, fencing_token, mirror, .. } = request;
+    if mirror && expected_offset.is_none() {
+        return Err(malformed("mirror is set without expected_offset".to_owned()));
+    }
     let producer = producer(&request)?;
     let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
         ([], [], true) => return Err(ApiError::EmptyRequest),
+        ([], [], false) if producer.is_some() => {
+            return Err(malformed("producer_id is set with a batch: put it into the header of the batch".to_owned()));
+        }
         ([], [], false) => Batch::parse(request.batch)?,
-        (records, [], true) | ([], records, true) => encode(records, clock::wall_ms(), Compression::None)?,
+        (records, [], true) | ([], records, true) => {
+            encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer)
+        }
         (_, _, true) => return Err(ApiError::RecordAndRecords),
         (_, _, false) => return Err(malformed("the request has a batch and records: set one of them".to_owned())),
     };
-    if let Some(one) = &producer
-        && one.sequence.checked_add(batch.count().into()).is_none()
-    {
-        let (sequence, count) = (one.sequence, batch.count());
-        return Err(malformed(format!("sequence {sequence} plus {count} records exceeds {}", u64::MAX)));
-    }
-    conditions.producer = producer;
-    Ok(Append { conditions, batch })
+    // The handle of the partition fills in its id.
+    Ok(Append { partition: 0, conditions: Conditions { expected_offset, fencing_token, mirror }, batch })
 }
 
 /// Checks every record, so that each reader can decode what the log stores.
 fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
-    /// So many headers for the type and the origins are free, so that a mirror can copy the largest record.
-    const FIELDS_MAX: usize = 64;
-    if let Some(id) = batch.producer_id() {
-        return Err(malformed(format!("the batch has the producer id {id}, expected -1: use the field producer_id")));
-    }
     let (mut all_headers, count, max) = (0, batch.count() as usize, limits.batch_bytes_max);
     let batch = batch.check(max, |record| {
         let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let (index, mut bytes, mut headers, mut fields) =
             (record.index as usize, length(record.key) + length(record.value), 0, 0);
         for header in record.headers.clone() {
-            if fields < FIELDS_MAX && is_field(header) {
+            // The header for the field `type` does not count for the limits of a record.
+            if fields == 0 && is_field(header) {
                 fields += 1;
             } else {
                 (bytes, headers) = (bytes + header.0.len() + length(header.1), headers + 1);
@@ -113,39 +199,16 @@ fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
 }
 
 fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiError> {
-    let ProduceRequest { producer_id, sequence, allow_sequence_gap, known_end, generated_id, .. } = request;
-    let bytes = producer_id.len();
-    if bytes > PRODUCER_ID_BYTES_MAX {
-        return Err(malformed(format!("producer_id has {bytes} bytes, the limit is {PRODUCER_ID_BYTES_MAX}")));
+    match (request.producer_id, request.producer_epoch, request.sequence) {
+        (0, 0, 0) => Ok(None),
+        (0, 0, _) => Err(malformed("sequence is set without producer_id".to_owned())),
+        (0, _, _) => Err(malformed("producer_epoch is set without producer_id".to_owned())),
+        (id, epoch, sequence) => Ok(Some(ProducerSequence::new(id, epoch.into(), sequence.into())?)),
     }
-    if producer_id.is_empty() {
-        let without = [
-            ("sequence", *sequence != 0),
-            ("allow_sequence_gap", *allow_sequence_gap),
-            ("known_end", *known_end != 0),
-            ("generated_id", *generated_id),
-        ];
-        return match without.into_iter().find(|(_, given)| *given) {
-            Some((field, _)) => Err(malformed(format!("{field} is set without producer_id"))),
-            None => Ok(None),
-        };
-    }
-    Ok(Some(ProducerSequence {
-        id: Bytes::copy_from_slice(producer_id.as_bytes()),
-        sequence: *sequence,
-        gap_allowed: *allow_sequence_gap,
-        known_end: Some(*known_end),
-        generated: *generated_id,
-    }))
 }
 
 fn malformed(what: String) -> ApiError {
     ApiError::Malformed { what }
-}
-
-/// There is one Raft group. A request for another one gets an error instead of being ignored.
-pub(crate) fn default_group(group: u32) -> Result<(), ApiError> {
-    if group == 0 { Ok(()) } else { Err(ApiError::Unsupported { field: "group".into() }) }
 }
 
 #[cfg(test)]
@@ -217,16 +280,13 @@ mod tests {
     async fn fields_without_effect_or_meaning_are_refused_by_name() {
         let base = one(record(1));
         let cases = [
-            ("group", ProduceRequest { group: 1, ..base.clone() }),
             ("sequence is set without producer_id", ProduceRequest { sequence: 1, ..base.clone() }),
-            ("allow_sequence_gap is set without", ProduceRequest { allow_sequence_gap: true, ..base.clone() }),
-            ("known_end is set without", ProduceRequest { known_end: 1, ..base.clone() }),
-            ("generated_id is set without", ProduceRequest { generated_id: true, ..base.clone() }),
-            ("129 bytes, the limit is 128", ProduceRequest { producer_id: "p".repeat(129), ..base.clone() }),
-            (
-                "sequence 18446744073709551615 plus 1 records exceeds 18446744073709551615",
-                ProduceRequest { producer_id: "p".into(), sequence: u64::MAX, ..base },
-            ),
+            ("producer_epoch is set without", ProduceRequest { producer_epoch: 1, ..base.clone() }),
+            ("mirror is set without", ProduceRequest { mirror: true, ..base.clone() }),
+            ("set with a batch", ProduceRequest { producer_id: 1, batch: "x".into(), ..ProduceRequest::default() }),
+            ("9223372036854775807", ProduceRequest { producer_id: u64::MAX, ..base.clone() }),
+            ("32767", ProduceRequest { producer_id: 1, producer_epoch: 1 << 15, ..base.clone() }),
+            ("2147483647", ProduceRequest { producer_id: 1, sequence: 1 << 31, ..base }),
         ];
         for (name, request) in cases {
             assert!(refusal(request).contains(name), "{name}");
@@ -236,20 +296,17 @@ mod tests {
     #[tokio::test]
     async fn conditions_go_into_the_entry_as_they_were_given() {
         let request = ProduceRequest {
-            producer_id: "p".into(),
+            producer_id: 9,
+            producer_epoch: 2,
             sequence: 7,
-            known_end: 2,
-            generated_id: true,
+            mirror: true,
             expected_offset: Some(0),
             fencing_token: Some(3),
             ..one(record(1))
         };
-        let Conditions { producer, expected_offset, fencing_token } =
-            accept(request, &Limits::default()).unwrap().conditions;
-        let wanted =
-            ProducerSequence { id: "p".into(), sequence: 7, gap_allowed: false, known_end: Some(2), generated: true };
-        assert_eq!(producer, Some(wanted));
-        assert_eq!((expected_offset, fencing_token), (Some(0), Some(3)));
+        let Append { conditions, batch, .. } = accept(request, &Limits::default()).unwrap();
+        assert_eq!(batch.producer(), Some(ProducerSequence { id: 9, epoch: 2, sequence: 7 }));
+        assert_eq!(conditions, Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror: true });
     }
 
     #[tokio::test]

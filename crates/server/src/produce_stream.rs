@@ -8,18 +8,21 @@
 //! ends with the error as its status, after the answers to all earlier requests. Requests after a refused one are not
 //! proposed. Requests that were already in flight when an earlier one failed get no answer: the client does not know
 //! their outcome.
+//!
+//! **Topics.** For the whole stream, a name means the topic that had it at its first use. A second try with another
+//! topic would change the order of the records. So the leader confirms the name at its first use.
 
 use crate::call::{Call, Method};
-use crate::produce::unchecked;
+use crate::open::Target;
 use crate::service::Service;
 use futures_util::{Stream, StreamExt as _};
-use seedlog_api::ApiError;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
+use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Action;
-use seedlog_log::Append;
-use seedlog_raft::{Partition, Pending};
+use seedlog_log::TopicId;
+use seedlog_raft::Pending;
 use seedlog_trace::TRACEPARENT;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::Poll;
@@ -36,9 +39,15 @@ type Answer = Result<ProduceResponse, Status>;
 #[allow(clippy::large_enum_variant)]
 enum Owed {
     /// Raft has the request.
-    Outcome { pending: Pending, bytes: u64, in_answer: bool, call: Call },
+    Outcome { proposed: Proposed, topic: String, in_answer: bool, call: Call },
     /// The answer is known already, because the request was refused.
     Answer(Answer),
+}
+
+struct Proposed {
+    pending: Pending,
+    target: Target,
+    bytes: u64,
 }
 
 /// Proposes requests until the stream of requests ends, the node stops, or a request fails and ends the stream. Then
@@ -55,15 +64,17 @@ where
 {
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
-    let mut proposing =
-        pin!(none_from(|(partition, batch, in_answer, call)| service.propose(partition, batch, in_answer, call)));
+    let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
     let mut first = pin!(none_from(|owed| service.answer(owed)));
     let mut behind: VecDeque<Owed> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
+    let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
+    // Whether the request in `proposing` is the first one for its name.
+    let mut is_new_name = false;
     let mut taking = true;
     let mut queues = service.caller().account.charge(0);
     loop {
-        queues.set((behind.capacity() + answered.capacity()) * QUEUED_BYTES);
+        queues.set((behind.capacity() + answered.capacity() + topic_ids.len()) * QUEUED_BYTES);
         while let Some(answer) = answered.pop_front() {
             let last = answer.is_err();
             match answers.try_send(answer) {
@@ -94,23 +105,18 @@ where
                 proposing.set(None);
                 // The refusal ends the stream: propose nothing after it.
                 taking &= !ends;
+                if is_new_name && let Owed::Outcome { proposed, topic, .. } = &owed {
+                    topic_ids.insert(topic.clone(), proposed.target.topic_id);
+                }
                 behind.push_back(owed);
             }
             request = requests.next(), if taking && proposing.is_none() && room => match request {
-                Some(Ok(request)) => {
+                Some(Ok(mut request)) => {
                     let header = |name| Some(if name == TRACEPARENT { &*request.traceparent } else { &request.tracestate });
                     let call = Call::begin(&service, Method::ProduceStream, header);
-                    let in_answer = request.errors_in_answers;
-                    let opened = call.log_span().in_scope(|| service.open(Action::Produce, &request.log));
-                    match opened.and_then(|partition| Ok((partition, unchecked(request)?))) {
-                        Ok((partition, batch)) => {
-                            proposing.set(Some(service.propose(partition, batch, in_answer, call)));
-                        }
-                        Err(refused) => {
-                            taking = in_answer;
-                            behind.push_back(Owed::Answer(failure(refused, in_answer, call)));
-                        }
-                    }
+                    request.topic_id = request.topic_id.or_else(|| topic_ids.get(&request.topic).copied());
+                    is_new_name = request.topic_id.is_none();
+                    proposing.set(Some(service.propose(request, call)));
                 }
                 Some(Err(status)) => {
                     // The request was malformed, unless the connection broke off.
@@ -157,27 +163,33 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
-    async fn propose(&self, partition: Partition, batch: Append, in_answer: bool, call: Call) -> (Owed, bool) {
-        let batch = match self.checked(batch).await {
-            Ok(batch) => batch,
-            Err(refused) => return (Owed::Answer(failure(refused, in_answer, call)), !in_answer),
-        };
-        let bytes = self.traffic().requested(&batch);
-        match partition.propose_for(call.trace(), batch).await {
-            Err(refused) => (Owed::Answer(failure(self.produce_error(refused), in_answer, call)), !in_answer),
-            Ok(pending) => (Owed::Outcome { pending, bytes, in_answer, call }, false),
+    async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Owed, bool) {
+        let (topic, in_answer) = (std::mem::take(&mut request.topic), request.errors_in_answers);
+        match self.proposed(&topic, request, &call).await {
+            Err(refused) => (Owed::Answer(failure(refused, in_answer, call)), !in_answer),
+            Ok(proposed) => (Owed::Outcome { proposed, topic, in_answer, call }, false),
         }
+    }
+
+    async fn proposed(&self, topic: &str, request: ProduceRequest, call: &Call) -> Result<Proposed, ApiError> {
+        let opened = call.log_span().in_scope(|| self.open(Action::Produce, topic))?;
+        let is_certain = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
+        let write = self.checked(opened, request).await?;
+        let target = if is_certain { write.target().await? } else { Box::pin(write.confirmed_target()).await? };
+        let bytes = self.traffic().requested(&write.append);
+        let pending = target.partition.propose_for(call.trace(), write.append).await;
+        Ok(Proposed { pending: pending.map_err(|refused| self.produce_error(refused, topic))?, target, bytes })
     }
 
     async fn answer(&self, owed: Owed) -> Answer {
         match owed {
             Owed::Answer(answer) => answer,
-            Owed::Outcome { pending, bytes, in_answer, call } => match pending.outcome().await {
+            Owed::Outcome { proposed, topic, in_answer, call } => match proposed.pending.outcome().await {
                 Ok(produced) => {
                     call.end(None::<&ApiError>);
-                    Ok(self.appended(produced, bytes))
+                    Ok(self.appended(produced, &proposed.target, proposed.bytes))
                 }
-                Err(failed) => failure(self.produce_error(failed), in_answer, call),
+                Err(failed) => failure(self.produce_error(failed, &topic), in_answer, call),
             },
         }
     }

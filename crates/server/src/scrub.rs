@@ -5,7 +5,6 @@ use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ScrubRequest, ScrubResponse};
-use seedlog_auth::Action;
 use seedlog_raft::Scrubbing;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -13,12 +12,11 @@ use tokio_stream::wrappers::ReceiverStream;
 /// The stream ends when the scrub is done, when the server stops, or when the client no longer listens.
 ///
 /// # Errors
-/// If there is no log of the requested name.
+/// If the caller may not administrate the cluster.
 pub fn scrub(
     service: Service,
-    request: ScrubRequest,
+    ScrubRequest {}: ScrubRequest,
 ) -> Result<impl Stream<Item = Result<ScrubResponse, ApiError>>, ApiError> {
-    service.open(Action::Admin, &request.log)?;
     let node = service.open_cluster()?.clone();
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {

@@ -2,7 +2,7 @@
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{GetServersResponse, Role, Server};
+use seedlog_api::v1::{GetServersResponse, HeldBack, Role, Server};
 use seedlog_raft::{Status, SyncLatency, Unready};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ impl Service {
     /// Waits a moment on a node that has just started, since it does not know the members yet.
     ///
     /// # Errors
-    /// If the caller may do nothing with the log.
+    /// If the caller may do nothing with any topic.
     pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
         self.open_status()?;
         let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
@@ -32,6 +32,7 @@ impl Service {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
                 server.disk_is_full = self.monitor().is_disk_full();
+                server.held_back = self.held_back();
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);
                 server.heartbeat_ms_least = least.as_millis() as u64;
@@ -53,6 +54,13 @@ impl Service {
             }
         }
         Ok(GetServersResponse { servers, non_members })
+    }
+
+    /// The space of deleted records that other records keep in use, with the topics that the caller may see.
+    pub(crate) fn held_back(&self) -> Option<HeldBack> {
+        let held = self.monitor().held_back()?;
+        let topics = held.topics.into_iter().filter(|topic| self.may_see(topic)).collect();
+        Some(HeldBack { bytes: held.bytes, topics })
     }
 
     /// A list that tells nothing about the cluster: it names this server's address as that of the leader.
@@ -92,7 +100,7 @@ pub fn parse_id(id: &str) -> Result<u64, ApiError> {
 }
 
 /// The members that this node has applied, and this node itself, which has no role until it knows that it is a member.
-/// Offsets and indexes are set only for this node, since it does not know those of the others.
+/// Counts and indexes are set only for this node, since it does not know those of the others.
 fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
     let listed = |node_id: u64, name: &str, rpc_addr: &str, role: Role| {
         let server = Server {
@@ -110,8 +118,8 @@ fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
         }
         Server {
             term: status.term,
-            first_offset: status.first_offset,
-            next_offset: status.next_offset,
+            kept_records: status.kept_records,
+            appended_records: status.appended_records,
             last_index: status.last_index.unwrap_or(0),
             committed_index: status.committed_index.unwrap_or(0),
             applied_index: status.applied_index.unwrap_or(0),
@@ -158,8 +166,8 @@ mod tests {
             last_index: Some(9),
             committed_index: None,
             applied_index: None,
-            first_offset: 0,
-            next_offset: 0,
+            kept_records: 0,
+            appended_records: 0,
             level: FeatureLevel::FIRST,
             members: members.collect(),
             halfway_to: None,

@@ -5,6 +5,7 @@ use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
 use crate::limits::Limits;
 use crate::open::GuardedNode;
+use crate::partitioning::RoundRobin;
 use crate::program::Program;
 use crate::stopping::Stopping;
 use crate::traffic::Traffic;
@@ -55,12 +56,16 @@ struct Shared {
     acl: Option<Acl>,
     program: Option<Arc<dyn Program>>,
     client_addrs: Option<ClientAddrs>,
+    auto_create_topics: bool,
+    round_robin: RoundRobin,
     was_without_room: AtomicBool,
     calls: Arc<Calls>,
     traffic: Arc<Traffic>,
     decoder: Decoder,
     /// Has a permit for each compressed batch that may be checked now.
     decompressions: Arc<Semaphore>,
+    /// Has one permit, for the diagnosis that reads the node's files.
+    diagnoses: Arc<Semaphore>,
     #[cfg(feature = "http")]
     activity: crate::activity::Activity,
 }
@@ -87,11 +92,14 @@ impl Service {
             acl,
             program: None,
             client_addrs: None,
+            auto_create_topics: true,
+            round_robin: RoundRobin::default(),
             was_without_room: AtomicBool::new(false),
             calls,
             traffic: Arc::default(),
             decoder: Decoder::default(),
             decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
+            diagnoses: Arc::new(Semaphore::new(1)),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -107,6 +115,12 @@ impl Service {
     /// Names `addrs` to the clients that come from outside. Call it before the first clone.
     pub fn with_client_addrs(mut self, addrs: Option<ClientAddrs>) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").client_addrs = addrs;
+        self
+    }
+
+    /// Sets whether a first write creates its topic, which is the default. Call it before the first clone.
+    pub fn with_auto_create_topics(mut self, creates: bool) -> Service {
+        Arc::get_mut(&mut self.shared).expect("there is no clone yet").auto_create_topics = creates;
         self
     }
 
@@ -182,6 +196,14 @@ impl Service {
         &self.shared.limits
     }
 
+    pub(crate) fn auto_create_topics(&self) -> bool {
+        self.shared.auto_create_topics
+    }
+
+    pub(crate) fn round_robin(&self) -> &RoundRobin {
+        &self.shared.round_robin
+    }
+
     pub(crate) fn stopping(&self) -> &Stopping {
         &self.shared.stopping
     }
@@ -198,6 +220,10 @@ impl Service {
 
     pub(crate) fn decompressions(&self) -> Arc<Semaphore> {
         self.shared.decompressions.clone()
+    }
+
+    pub(crate) fn diagnoses(&self) -> Arc<Semaphore> {
+        self.shared.diagnoses.clone()
     }
 
     pub(crate) fn decoder(&self) -> &Decoder {

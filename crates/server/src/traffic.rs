@@ -1,6 +1,6 @@
 //! [`Traffic`]: the records that clients write and read through one node, and its open tails.
 
-use seedlog_log::Append;
+use seedlog_log::{Append, PartitionId};
 use seedlog_runtime::histogram::Histogram;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,8 +16,8 @@ pub struct Traffic {
     pub consumed: Volume,
     /// How many records a produce request has.
     pub batch_records: Histogram,
-    /// The next offset of each open tail, by the tail's number.
-    tails: Mutex<BTreeMap<u64, Arc<AtomicU64>>>,
+    /// The partition and the next offset of each open tail, by the tail's number.
+    tails: Mutex<BTreeMap<u64, (PartitionId, Arc<AtomicU64>)>>,
     tails_begun: AtomicU64,
 }
 
@@ -59,19 +59,23 @@ impl Traffic {
         (batch.batch.bytes().len() - seedlog_records::HEADER_BYTES) as u64
     }
 
-    pub fn begin_tail(self: &Arc<Traffic>) -> OpenTail {
+    pub fn begin_tail(self: &Arc<Traffic>, partition: PartitionId) -> OpenTail {
         let next = Arc::new(AtomicU64::new(UNKNOWN));
         let number = self.tails_begun.fetch_add(1, Ordering::Relaxed);
-        self.tails.lock().expect("no holder panics").insert(number, next.clone());
+        self.tails.lock().expect("no holder panics").insert(number, (partition, next.clone()));
         OpenTail { traffic: self.clone(), number, next }
     }
 
-    /// How many tails are open, and how many records the slowest one is behind `end`.
+    /// How many tails are open, and the next offset of the slowest one in each partition.
     #[cfg(feature = "http")]
-    pub fn tails(&self, end: u64) -> (u64, u64) {
+    pub fn tails(&self) -> (u64, BTreeMap<PartitionId, u64>) {
         let tails = self.tails.lock().expect("no holder panics");
-        let slowest = tails.values().map(|next| next.load(Ordering::Relaxed)).min().unwrap_or(UNKNOWN);
-        (tails.len() as u64, end.saturating_sub(slowest))
+        let mut slowest = BTreeMap::new();
+        for (partition, next) in tails.values() {
+            let lowest = slowest.entry(*partition).or_insert(UNKNOWN);
+            *lowest = next.load(Ordering::Relaxed).min(*lowest);
+        }
+        (tails.len() as u64, slowest)
     }
 }
 
@@ -103,14 +107,14 @@ mod tests {
     #[test]
     fn the_slowest_tail_counts_and_closed_ones_do_not() {
         let traffic = Arc::new(Traffic::default());
-        assert_eq!(traffic.tails(100), (0, 0));
-        let (slow, fast, new) = (traffic.begin_tail(), traffic.begin_tail(), traffic.begin_tail());
+        assert_eq!(traffic.tails(), (0, [].into()));
+        let (slow, fast, new) = (traffic.begin_tail(1), traffic.begin_tail(1), traffic.begin_tail(2));
         slow.is_at(10);
         fast.is_at(100);
-        assert_eq!(traffic.tails(100), (3, 90));
+        assert_eq!(traffic.tails(), (3, [(1, 10), (2, UNKNOWN)].into()));
         drop(slow);
-        assert_eq!(traffic.tails(101), (2, 1));
+        assert_eq!(traffic.tails(), (2, [(1, 100), (2, UNKNOWN)].into()));
         drop((fast, new));
-        assert_eq!(traffic.tails(101), (0, 0));
+        assert_eq!(traffic.tails(), (0, [].into()));
     }
 }

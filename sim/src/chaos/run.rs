@@ -40,7 +40,7 @@ pub fn run(plan: &Plan, setting: &Setting) -> Ended {
         // The clients share one thread, as in the simulation.
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let _in_the_runtime = runtime.enter();
-        let world = World::of_processes(Trace::new(EVENTS, false), NODES);
+        let world = World::of_processes(Trace::new(EVENTS, false), plan);
         let mut supervisor = Supervisor::start(plan, setting, &world, runtime.handle().clone());
         if supervisor.all_vote(CONVERGE) {
             let clients = Clients::build(plan);
@@ -75,7 +75,7 @@ async fn read(plan: &Plan, world: &World, clients: &Clients) {
     let mut woken = false;
     // A busy machine may delay the record for longer than the reader waits.
     for _ in 0..5 {
-        woken = woken || clients.produce_alone(plan, world).await;
+        woken = woken || clients.produce_alone(plan, world).await.1;
     }
     if !woken {
         world.complain("liveness", "the next record did not end a wait at the end of the log");
@@ -87,15 +87,15 @@ async fn read(plan: &Plan, world: &World, clients: &Clients) {
 }
 
 fn ended(world: &World) -> Ended {
-    let violations = checks::check(&world.lock().history);
+    let violations = checks::check(&mut world.lock().history);
     let inner = world.lock();
     if let Some(first) = violations.first() {
         eprintln!("the last events, until {:.3} s:", now_ns() as f64 / 1e9);
         inner.trace.last_of(concerned(&first.what, |_| None)).iter().for_each(|event| eprintln!("  {event}"));
     }
     Ended {
-        acked_records: inner.history.acked().map(|(_, produce)| produce.values.len() as u64).sum(),
-        read_records: inner.history.seen.len() + inner.history.reads.len(),
+        acked_records: inner.history.acked_records(),
+        read_records: inner.history.partitions.values().map(|history| history.seen.len() + history.reads.len()).sum(),
         fired: inner.fired.clone(),
         violations,
     }

@@ -1,9 +1,9 @@
 //! The records of a producer that retries are in the log in the order of their sequence numbers. (The check "one truth"
 //! finds duplicates.) Unanswered records of the same client's earlier producer may come later: that producer had
-//! another id.
+//! another id. The log has each record that a resuming producer skipped.
 
 use crate::history::{History, Violation, show};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
@@ -11,8 +11,9 @@ pub fn check(history: &History) -> Result<(), Violation> {
     }
     let by_value = history.by_value();
     let mut last: BTreeMap<(u32, u64), u64> = BTreeMap::new();
-    for seen in &history.last {
-        let Some((call, nth)) = by_value.get(seen.value.as_slice()) else { continue };
+    let placed: BTreeMap<u64, &[u8]> = history.placed().collect();
+    for (offset, value) in &placed {
+        let Some((call, nth)) = by_value.get(value) else { continue };
         let produce = &history.produces[*call];
         let Some(first) = produce.sequence else { continue };
         let sequence = first + *nth as u64;
@@ -20,11 +21,17 @@ pub fn check(history: &History) -> Result<(), Violation> {
             && before >= sequence
         {
             let what = format!(
-                "{} of producer {} is at offset {} with sequence {sequence}, behind its sequence {before}",
-                show(&seen.value),
-                produce.client,
-                seen.offset
+                "{} of producer {} is at offset {offset} with sequence {sequence}, behind its sequence {before}",
+                show(value),
+                produce.client
             );
+            return Err(Violation { check: "exactly once", what, at_ns: None });
+        }
+    }
+    let (there, untrimmed_ns) = (placed.into_values().collect::<BTreeSet<_>>(), history.untrimmed_since_ns());
+    for produce in history.produces.iter().filter(|produce| produce.is_skipped && produce.called_ns >= untrimmed_ns) {
+        if let Some(value) = produce.values.iter().find(|value| !there.contains(value.as_slice())) {
+            let what = format!("producer {} skipped {}, which the log does not have", produce.client, show(value));
             return Err(Violation { check: "exactly once", what, at_ns: None });
         }
     }
@@ -57,6 +64,15 @@ mod tests {
     #[test]
     fn in_the_order_of_their_sequences_passes_also_with_some_missing() {
         assert!(passes(&["a", "b", "c"]) && passes(&["a", "c"]));
+    }
+
+    #[test]
+    fn canary_a_skipped_record_that_the_log_lacks() {
+        for (skipped, is_ok) in [(0, true), (1, false)] {
+            let mut history = history(&[], &["a", "b"], &["a"]);
+            history.produces[skipped].is_skipped = true;
+            assert_eq!(check(&history).is_ok(), is_ok);
+        }
     }
 
     #[test]

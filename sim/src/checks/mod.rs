@@ -18,12 +18,15 @@ mod retention;
 pub mod served;
 pub mod stalled_disk;
 pub mod steps;
+mod topics;
 
+use crate::histories::Histories;
 use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 19] = [
+pub const ALL: [(&str, Check); 20] = [
+    ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
     ("one truth", one_truth::check),
@@ -45,16 +48,16 @@ pub const ALL: [(&str, Check); 19] = [
     ("situation", noticed),
 ];
 
-/// Runs all checks. Complaints from during the run come first, because they happened first.
-pub fn check(history: &History) -> Vec<Violation> {
+/// Runs all checks for each partition. Complaints from during the run come first, because they happened first.
+pub fn check(histories: &mut Histories) -> Vec<Violation> {
+    histories.close();
     let mut found: Vec<Violation> = Vec::new();
-    let noticed = history.complaints.iter().map(|complaint| Violation {
-        check: complaint.check,
-        what: complaint.what.clone(),
-        at_ns: Some(complaint.at_ns),
+    let concluded = ALL.iter().filter_map(|(_, check)| {
+        histories.partitions.iter().find_map(|(place, history)| {
+            check(history).err().map(|found| Violation { what: format!("in {place}, {}", found.what), ..found })
+        })
     });
-    let concluded = ALL.iter().filter_map(|(_, check)| check(history).err());
-    for violation in noticed.chain(concluded) {
+    for violation in histories.complaints.iter().cloned().chain(topics::check(histories).err()).chain(concluded) {
         if found.iter().all(|earlier| earlier.check != violation.check) {
             found.push(violation);
         }
@@ -64,14 +67,15 @@ pub fn check(history: &History) -> Vec<Violation> {
 
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`peace`], [`served`], [`stalled_disk`], [`steps`],
 /// [`readiness`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
-/// a single record is acknowledged).
+/// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())
 }
 
 #[cfg(test)]
 pub(crate) mod sample {
-    use crate::history::{History, Outcome, Produce, Seen};
+    use crate::histories::{Histories, Place};
+    use crate::history::{History, Outcome, Produce, Seen, Violation};
 
     /// `acked` has pairs of (first offset, values); `last` is the log after heal.
     pub fn history(acked: &[(u64, &[&str])], unknown: &[&str], last: &[&str]) -> History {
@@ -80,10 +84,7 @@ pub(crate) mod sample {
             values: values.iter().map(|value| value.as_bytes().to_vec()).collect(),
             called_ns: 0,
             outcome,
-            sequence: None,
-            in_order: None,
-            life: 0,
-            fencing_token: None,
+            ..Produce::default()
         };
         let mut history = History::default();
         for (first_offset, values) in acked {
@@ -105,10 +106,28 @@ pub(crate) mod sample {
     #[test]
     fn canary_a_complaint_during_the_run_fails_it_for_each_check() {
         for (check, _) in super::ALL {
-            let mut history = history(&[], &[], &[]);
-            assert_eq!(super::check(&history), []);
-            history.complaints.push(crate::history::Complaint { check, what: "seen".into(), at_ns: 5 });
-            assert_eq!(super::check(&history)[0].check, check);
+            let mut histories = Histories::default();
+            assert_eq!(super::check(&mut histories), []);
+            histories.complaints.push(Violation { check, what: "seen".into(), at_ns: Some(5) });
+            assert_eq!(super::check(&mut histories)[0].check, check);
+        }
+    }
+
+    #[test]
+    fn canaries_a_deleted_partition_that_lacked_an_acked_record_or_had_another_one_there() {
+        for (deleted_at, read, is_ok) in
+            [(Some(1), "a", true), (None, "a", true), (Some(0), "a", false), (None, "b", false)]
+        {
+            let mut histories = Histories::default();
+            histories.created("orders", 1, 2);
+            histories.topics.get_mut(&1).unwrap().deleted_ns = Some(9);
+            histories[Place { topic: "orders", topic_id: 1, partition: 1 }] = History {
+                complete: false,
+                deleted_at,
+                reads: vec![seen(0, read)],
+                ..history(&[(0, &["a"])], &["b"], &[])
+            };
+            assert_eq!(super::check(&mut histories).is_empty(), is_ok, "{deleted_at:?}, {read}");
         }
     }
 }

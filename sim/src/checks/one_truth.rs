@@ -30,7 +30,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
         let what = format!("append time goes back at offset {}", pair[1].offset);
         return violation(what, None);
     }
-    for seen in history.seen.iter().chain(&history.reads).chain(&history.last) {
+    for seen in history.all_read() {
         let Some((call, nth)) = by_value.get(seen.value.as_slice()) else {
             return violation(
                 format!("offset {} holds {}, which no client produced", seen.offset, show(&seen.value)),
@@ -74,6 +74,11 @@ pub fn check(history: &History) -> Result<(), Violation> {
                 format!("a part of the batch around offset {} is missing", seen.offset),
                 Some(seen.at_ns),
             );
+        }
+    }
+    for (offset, value) in history.placed().filter(|(offset, _)| *offset < first_offset) {
+        if let Some(other) = truth.insert(offset, value).filter(|other| *other != value) {
+            return violation(format!("offset {offset} held both {} and {}", show(other), show(value)), None);
         }
     }
     replicas(history)

@@ -8,8 +8,8 @@ pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
         return Ok(());
     }
-    let there: BTreeSet<&[u8]> = history.last.iter().map(|seen| seen.value.as_slice()).collect();
-    let (first, _) = history.last_range;
+    let there: BTreeSet<&[u8]> = history.placed().map(|(_, value)| value).collect();
+    let untrimmed_ns = history.untrimmed_since_ns();
     // For each producer: the first record that is not in the log.
     let mut missing: BTreeMap<(u32, u64), &[u8]> = BTreeMap::new();
     for produce in &history.produces {
@@ -30,7 +30,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
             // A record that is not there may have been trimmed.
             let is_missing = match produce.outcome {
                 Outcome::Refused => true,
-                Outcome::Unknown => first == 0 && !there.contains(value.as_slice()),
+                Outcome::Unknown => produce.called_ns >= untrimmed_ns && !there.contains(value.as_slice()),
                 Outcome::Acked { .. } => false,
             };
             if is_missing {

@@ -42,6 +42,7 @@ impl Plan {
             let workload = &mut self.workload;
             (workload.refused_writers, workload.retention_ms_mean, workload.retention_bytes) = (1, 500, 200 << 10);
         }
+        (self.topics.life_ms_mean, self.topics.copier) = (0, false);
         (self.trouble_ms, self.network.loss_per_mille) = (BEGIN_MS + FOR_MS + 500, 0);
         // A node that does not start for long would rightly be removed.
         self.last_rot_seed = None;

@@ -10,7 +10,18 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 35] = [
+const RARE: [&str; 46] = [
+    "purge_with_several_topics",
+    "topic_deleted",
+    "refused_by_a_deleted_topic",
+    "created_by_a_write",
+    "read_by_name",
+    "copied",
+    "epoch_raised",
+    "five_batches_repeated",
+    "tenant_served",
+    "restored_cluster_served",
+    "sequence_wrapped",
     "slow_tail_caught_up",
     "skipped_what_the_log_had",
     "callers_shared_a_stream",
@@ -79,23 +90,25 @@ const RARE_IN_A_CLUSTER: [&str; 23] = [
 ];
 
 /// Only with a mirror.
-const RARE_IN_A_MIRROR: [&str; 6] =
-    ["mirrored", "mirror_crash", "mirror_went_on", "mirror_skipped_trimmed", "mirror_out_of_step", "mirror_in_trouble"];
-
-/// Only in clusters of several nodes without a mirror. `mixed_versions` happens only while the current protobuf files
-/// have a field or a method that `proto/released/last` lacks. After a release, move it to the list below.
-const RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR: [&str; 7] = [
-    "rolled_back",
-    "large_message",
-    "mixed_versions",
-    "level_raised",
-    "level_not_raised",
-    "next_refused",
-    "next_committed",
+const RARE_IN_A_MIRROR: [&str; 8] = [
+    "mirror_met_a_namesake",
+    "mirror_refused_a_restored_source",
+    "mirrored",
+    "mirror_crash",
+    "mirror_went_on",
+    "mirror_skipped_trimmed",
+    "mirror_out_of_step",
+    "mirror_in_trouble",
 ];
 
-/// States that a sweep may see and does not need.
-pub const OPTIONAL: [&str; 0] = [];
+/// Only in clusters of several nodes without a mirror.
+const RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR: [&str; 6] =
+    ["rolled_back", "large_message", "level_raised", "level_not_raised", "next_refused", "next_committed"];
+
+/// States that a sweep may see and does not need. `mixed_versions` happens only while the current protobuf files have a
+/// field or a method that `proto/released/last` lacks. Then move it to the list above, until the next release.
+/// Seeds seldom reach `produce_outlived_its_topic`, so a scenario expects it.
+pub const OPTIONAL: [&str; 2] = ["mixed_versions", "produce_outlived_its_topic"];
 
 /// States that a sweep of a hundred seeds may miss, but not one of five hundred.
 const RARER: [&str; 4] = ["rot_harmless", "small_file_rotten", "whole_window_repeated", "tail_far_behind"];

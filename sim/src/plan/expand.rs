@@ -2,7 +2,7 @@
 
 use super::draw::draw;
 use super::fault::SCATTERED;
-use super::{Buggified, Config, Fault, Network, Plan, Planned, Target, Way, Workload, buggify, upgrade};
+use super::{Buggified, Config, Fault, Network, Plan, Planned, Target, Way, Workload, buggify, topics, upgrade};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
@@ -86,7 +86,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         |fault: &Fault| matches!(fault, Fault::Overtaken { .. } | Fault::Outvoted { restarts: true, .. });
     let has_small_segments = faults.iter().any(|planned| fills_segments(&planned.fault));
     let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
-    let producers_max = draw_producers_max(seed, !previous_version.is_empty() && !to_next_version);
+    let producers_max = draw_producers_max(seed);
     let mut config = Config {
         segment_bytes_max: 1 << rng.random_range(12..=16).min(if has_small_segments { 13 } else { 16 }),
         index_rows_max: 1 << rng.random_range(3..=9),
@@ -205,6 +205,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         config,
         network,
         workload,
+        topics: topics::draw(seed),
         faults,
         previous_version,
         to_next_version,
@@ -220,11 +221,10 @@ fn trims(fault: &Fault) -> bool {
     matches!(fault, Fault::CrashInTrim { .. } | Fault::Overtaken { .. })
 }
 
-/// How many producers the log remembers. A node of the last release leaves out `known_end`, and a log that forgets its
-/// producers would then refuse them again and again.
-fn draw_producers_max(seed: u64, mixed_versions: bool) -> usize {
+/// How many producers the log remembers.
+fn draw_producers_max(seed: u64) -> usize {
     let mut rng = keyed(seed, &["plan".into(), "producers_max".into()]);
-    if mixed_versions || rng.random_bool(0.7) { 1_000 } else { rng.random_range(2..=4) }
+    if rng.random_bool(0.7) { 1_000 } else { rng.random_range(2..=4) }
 }
 
 /// The numbers of producers and consumers that know the whole cluster; none if the cluster has one node.

@@ -1,7 +1,7 @@
 //! Draws the second cluster, into which the log is mirrored, with faults of its own, and the crashes of the mirror.
 
 use super::expand::alone;
-use super::{Network, Plan, Workload, upgrade};
+use super::{Network, Plan, Topics, Workload, upgrade};
 use rand::RngExt as _;
 use seedlog_runtime::rng::keyed;
 use serde::{Deserialize, Serialize};
@@ -11,9 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct Mirroring {
     /// The approximate limit for records that the mirror has read and not delivered yet.
     pub buffer_bytes_max: usize,
-    /// How long the mirror tries to deliver a record before it asks the destination where the copy ends.
-    pub delivery_ms_max: u64,
-    /// How often the mirror asks both clusters for their ids.
+    /// How often the mirror asks both clusters for their ids and topics.
     pub look_every_ms: u64,
     #[serde(default, rename = "crash", skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<MirrorCrash>,
@@ -34,14 +32,14 @@ const DESTINATION: u32 = 1;
 /// Faults of the whole network, which both clusters share. The liveness checks of a cluster know only the faults of
 /// that cluster.
 const SHARED: [&str; 1] = ["network_storm"];
-/// Faults that remove fields from records: the last release does not know a record's origins.
-const LESSENING: [&str; 1] = [upgrade::KIND];
+/// Faults that change the version of a node. The simulation tells versions apart in only one cluster.
+const OF_VERSIONS: [&str; 1] = [upgrade::KIND];
 /// Faults that trim the log. The destination is never trimmed, so that the whole copy can be compared.
 const TRIMMING: [&str; 2] = ["crash_in_trim", "overtaken"];
 
 /// Whether plans with a mirror never have this kind of fault.
 pub fn excludes(mirror: bool, kind: &str) -> bool {
-    mirror && (SHARED.contains(&kind) || LESSENING.contains(&kind))
+    mirror && (SHARED.contains(&kind) || OF_VERSIONS.contains(&kind))
 }
 
 impl Plan {
@@ -81,6 +79,8 @@ impl Plan {
             cluster_consumers: 0,
             ..destination.workload
         };
+        destination.topics = Topics::default();
+        destination.config.producers_max = self.config.producers_max;
         destination.site = DESTINATION;
         destination.network = self.network.clone();
         destination.trouble_ms = self.trouble_ms;
@@ -97,7 +97,6 @@ impl Plan {
         crashes.sort_by_key(|crash| crash.at_ms);
         self.mirror = Some(Mirroring {
             buffer_bytes_max: 1 << rng.random_range(11..=17),
-            delivery_ms_max: rng.random_range(1_000..=8_000),
             look_every_ms: rng.random_range(200..=2_000),
             crashes,
             destination: Box::new(destination),

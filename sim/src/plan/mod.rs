@@ -11,6 +11,7 @@ mod failure;
 mod fault;
 mod mirror;
 mod point;
+mod topics;
 mod upgrade;
 
 pub use buggify::{Buggified, points};
@@ -20,6 +21,7 @@ pub use failure::Failure;
 pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
 pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
+pub use topics::{NAMES, Topics};
 
 use defaults::{differences, is_default};
 use serde::{Deserialize, Serialize};
@@ -31,7 +33,7 @@ pub struct Plan {
     pub seed: u64,
     /// The number of nodes in the cluster.
     pub nodes: u32,
-    /// 0 for the cluster; 1 for the cluster that it is mirrored into.
+    /// 0 for the cluster; 1 for the cluster that it is mirrored into; 2 for one that is restored from its backup.
     #[serde(default, skip_serializing_if = "is_default")]
     pub site: u32,
     /// How long clients work and faults happen, in simulated milliseconds. Then the faults end ("heal").
@@ -51,6 +53,8 @@ pub struct Plan {
     pub network: Network,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub workload: Workload,
+    #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
+    pub topics: Topics,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Planned>,
     /// The numbers of the nodes that start as the last release.
@@ -85,8 +89,7 @@ pub struct Config {
     pub in_flight_bytes_max: usize,
     /// With less free space than this, the node refuses records.
     pub reserve_bytes: u64,
-    /// How many named and how many generated producers the log remembers. This applies to all nodes, and with a mirror
-    /// also to the destination.
+    /// How many producers the log remembers. This applies to all nodes, and with a mirror also to the destination.
     pub producers_max: usize,
     /// The longest time of one disk operation on a healthy disk, in microseconds.
     pub disk_step_us_max: u64,

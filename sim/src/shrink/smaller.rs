@@ -1,11 +1,11 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Fault, Plan, Planned, Target, Workload};
+use crate::plan::{Fault, Plan, Planned, Target, Topics, Workload};
 use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 7] = [nodes, last_things, buggified, clients, operations, time, times_of_faults];
+pub const STEPS: [Step; 8] = [nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
@@ -81,6 +81,18 @@ fn buggified(plan: &Plan) -> Vec<Plan> {
     };
     let none = (plan.buggify.len() > 1).then(|| with(Vec::new()));
     none.into_iter().chain((0..plan.buggify.len()).map(without)).collect()
+}
+
+/// Removes topics, partitions, and what happens to them.
+fn topics(plan: &Plan) -> Vec<Plan> {
+    let changes: [fn(&mut Plan); 5] = [
+        |plan| plan.topics = Topics::default(),
+        |plan| plan.topics.life_ms_mean = 0,
+        |plan| plan.topics.copier = false,
+        |plan| _ = plan.topics.partitions.pop(),
+        |plan| plan.topics.partitions.fill(1),
+    ];
+    changed(plan, &changes)
 }
 
 /// Removes kinds of client, or single clients.

@@ -111,11 +111,13 @@ impl Supervisor {
                     return;
                 }
                 self.world.fired(kind);
-                let first_offset = self.world.lock().history.acked_next_offset();
                 // The trim goes to the leader; followers get it from there.
                 let leader = self.world.leader().map_or(at, |(leader, _)| leader as usize - 1);
                 let asked = self.nodes[leader].machine.id;
-                drop(tokio::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, first_offset)));
+                for place in self.world.living() {
+                    let end = self.world.lock().history[place].acked_next_offset();
+                    drop(tokio::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
+                }
                 let node = &mut self.nodes[at];
                 node.armed = Some(Armed { power_seed, down_ms, counts_as: "crash_at_disk_op" });
                 node.machine.disk.arm_crash(after_ops, disk::CrashAt::Inside);

@@ -3,10 +3,12 @@
 
 use super::faults::directed;
 use super::{Action, Supervisor};
+use crate::histories::Place;
 use crate::links::{Link, between};
 use crate::plan::Way;
 use crate::workload;
-use crate::world::now_ns;
+use crate::world::{now_ns, range};
+use std::collections::BTreeMap;
 
 /// How often the supervisor checks whether the next step can begin.
 const LOOK_EVERY_MS: u64 = 20;
@@ -20,7 +22,7 @@ pub(super) struct Overtaking {
     silent: bool,
     /// The new leader's last entry when it was first seen to lead; the first leader's last entries are before it.
     last_index: Option<u64>,
-    trimmed: u64,
+    trimmed: BTreeMap<Place, u64>,
 }
 
 impl Supervisor {
@@ -40,7 +42,7 @@ impl Supervisor {
             until_ns: now_ns + for_ms * ms,
             silent: false,
             last_index: None,
-            trimmed: 0,
+            trimmed: BTreeMap::new(),
         });
     }
 
@@ -52,9 +54,9 @@ impl Supervisor {
         }
         let has_trimmed = self.trim_away(&mut overtaking);
         if has_trimmed || now_ns() >= overtaking.until_ns {
-            let Overtaking { last_index, trimmed, .. } = overtaking;
+            let (last_index, trimmed) = (overtaking.last_index, overtaking.trimmed.values().sum::<u64>());
             self.world.event(format!(
-                "overtaken ends: the new leader's log ended at {last_index:?} and is trimmed up to offset {trimmed}; the \
+                "overtaken ends: the new leader's log ended at {last_index:?} and {trimmed} records are trimmed; the \
                  old leader's last entries are trimmed: {has_trimmed}"
             ));
             self.links.restore(&directed(overtaking.out.clone(), Way::In));
@@ -80,14 +82,17 @@ impl Supervisor {
             drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, asked, bytes)));
             node.monitor().status().last_index.unwrap_or(0)
         });
-        let (seen, (_, next)) = (node.monitor().observe(), node.partition().range());
+        let seen = node.monitor().observe();
         if seen.purged.is_some_and(|purged| purged.index >= last_index) {
             self.world.fired("overtaken_and_trimmed");
             return true;
         }
-        if next > overtaking.trimmed {
-            let records = std::mem::replace(&mut overtaking.trimmed, next)..next;
-            drop(tokio::spawn(workload::read_and_trim(self.world.clone(), leader, asked, records)));
+        for place in self.world.living() {
+            let (trimmed, (_, next)) = (overtaking.trimmed.entry(place).or_default(), range(&agent, place));
+            if next > *trimmed {
+                let records = std::mem::replace(trimmed, next)..next;
+                drop(tokio::spawn(workload::read_and_trim(self.world.clone(), leader, asked, place, records)));
+            }
         }
         false
     }

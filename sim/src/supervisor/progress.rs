@@ -22,7 +22,7 @@ impl Supervisor {
         if disturbed.len() * 2 < self.nodes.len() {
             let writes = self.plan.workload.producers > 0 && self.plan.workload.fencers == 0;
             self.world.whole_since().filter(|_| writes)?;
-            return Some(self.world.lock().history.acked_next_offset());
+            return Some(self.world.lock().history.acked_records());
         }
         let leader = self.world.leader()?.1.node().monitor().observe();
         let must_commit = leader.committed < leader.last && disturbed.iter().all(|node| !node.stalled);

@@ -1,7 +1,8 @@
-//! The administrator: trims the log and changes its retention now and then.
+//! The administrator: trims the partitions and changes the retention of the topics now and then.
 
 use super::*;
 use crate::history::Limit;
+use crate::world::range;
 use seedlog_client::Retention;
 use seedlog_runtime::rng::keyed;
 use std::future::Future;
@@ -15,54 +16,87 @@ pub async fn trims(plan: Plan, world: World) {
     let mut caller = Caller::new(&plan, TRIMMER);
     while !world.stopping() {
         madsim::time::sleep(pause(plan.workload.trim_ms_mean, &mut rng)).await;
-        let acked = world.lock().history.acked_next_offset();
-        let first_offset =
-            if rng.random_bool(0.1) { acked + rng.random_range(0..1_000) } else { rng.random_range(0..=acked) };
         let client = caller.fresh();
-        let asked = async { client.trim(first_offset).await.map_err(|error| error.to_string()) };
-        if !noted(&world, first_offset, asked).await {
+        let trim = |(place, first_offset)| {
+            let client = bound(client.clone(), place);
+            let asked = async move { client.trim(first_offset).await.map_err(|error| error.to_string()) };
+            noted(&world, place, first_offset, asked)
+        };
+        if join_all(trim_points(&world, &mut rng).into_iter().map(trim)).await.contains(&false) {
             caller.failed();
         }
     }
 }
 
+/// Chooses an offset of the busy partition. The other partitions lose what they got before this record, because a
+/// segment goes only if no partition needs it. Now and then one partition keeps its records.
+fn trim_points(world: &World, rng: &mut ChaCha12Rng) -> Vec<(Place, u64)> {
+    let Some(busy) = world.busy() else { return Vec::new() };
+    let histories = &world.lock().history;
+    let acked = histories[busy].acked_next_offset();
+    let offset = if rng.random_bool(0.1) { acked + rng.random_range(0..1_000) } else { rng.random_range(0..=acked) };
+    let kept = histories[busy].acked().filter(|(first, _)| *first >= offset);
+    let since_ns = kept.map(|(_, produce)| produce.called_ns).min().unwrap_or(u64::MAX);
+    let others = histories.living().into_iter().filter(|place| *place != busy).filter_map(|place| {
+        let history = &histories[place];
+        let kept = history.acked().filter(|(_, produce)| produce.called_ns >= since_ns);
+        let offset = kept.map(|(first, _)| first).min().unwrap_or_else(|| history.acked_next_offset());
+        (offset > history.trims_done).then_some((place, offset))
+    });
+    let mut points: Vec<_> = others.chain([(busy, offset)]).collect();
+    if points.len() > 1 && rng.random_bool(0.2) {
+        points.remove(rng.random_range(0..points.len()));
+    }
+    points
+}
+
 /// Notes the trim and its answer. Returns whether the answer confirmed it.
-pub(super) async fn noted(world: &World, first_offset: u64, trim: impl Future<Output = Result<u64, String>>) -> bool {
+pub(super) async fn noted(
+    world: &World,
+    place: Place,
+    first_offset: u64,
+    trim: impl Future<Output = Result<u64, String>>,
+) -> bool {
     let called_ns = now_ns();
     let number = {
         let mut world = world.lock();
-        let number = world.history.trims_open.last_key_value().map_or(0, |(number, _)| number + 1);
-        world.history.trims_open.insert(number, first_offset);
+        let number = world.history[place].trims_open.last_key_value().map_or(0, |(number, _)| number + 1);
+        world.history[place].trims_open.insert(number, first_offset);
         number
     };
-    world.event(format!("trim to {first_offset}"));
+    world.event(format!("trim of {place} to {first_offset}"));
     let trimmed = trim.await;
-    world.event(format!("trim to {first_offset}: {trimmed:?}"));
+    world.event(format!("trim of {place} to {first_offset}: {trimmed:?}"));
     let Ok(answer) = trimmed else { return false };
-    said(world, ADMIN, called_ns, Said::Trimmed { first: answer });
+    said(world, ADMIN, place, called_ns, Said::Trimmed { first: answer });
     world.fired("trim");
     let mut world = world.lock();
-    world.history.trims_open.remove(&number);
-    world.history.trims_done = world.history.trims_done.max(answer);
+    world.history[place].trims_open.remove(&number);
+    world.history[place].trims_done = world.history[place].trims_done.max(answer);
     true
 }
 
 /// Sets a retention now and then, and removes it again. The node may only trim what the retention allows.
-pub async fn retention(plan: Plan, world: World) {
+/// All topics draw the same limits, so that their records expire together and segments go.
+pub async fn retention(maker: Maker) {
+    let (plan, world, place) = (&maker.plan, &maker.world, maker.place);
+    let places = world.lock().history.places_of(place.topic_id);
     if plan.workload.retention_ms_mean == 0 {
         return;
     }
     let mut rng = keyed(plan.seed, &["retention".into()]);
-    let mut caller = Caller::new(&plan, ADMIN);
+    let mut caller = maker.caller();
     // An unconfirmed retention may come into force at any time.
     let (mut sure, mut before) = (true, Retention::default());
-    while !world.stopping() {
+    while !maker.is_over() {
         madsim::time::sleep(pause(plan.workload.retention_ms_mean, &mut rng)).await;
         // Another retention would take longer than the clients have for their last answers.
-        if world.stopping() {
+        if maker.is_over() {
             return;
         }
         let segment = plan.config.segment_bytes_max;
+        // The limit applies to each partition, and most partitions get few records.
+        let shares = plan.partitions().len() as u64 * if place.topic == plan.busy().0 { 1 } else { 8 };
         let retention = match rng.random_range(0..6) {
             _ if plan.workload.retention_age_ms > 0 => {
                 Retention { bytes_max: 0, age_ms_max: plan.workload.retention_age_ms }
@@ -71,35 +105,37 @@ pub async fn retention(plan: Plan, world: World) {
                 Retention { bytes_max: plan.workload.retention_bytes, age_ms_max: 0 }
             }
             0 => Retention::default(),
-            1 | 2 => Retention { bytes_max: rng.random_range(segment..=20 * segment), age_ms_max: 0 },
+            1 | 2 => Retention { bytes_max: rng.random_range(segment..=20 * segment) / shares, age_ms_max: 0 },
             3 | 4 => Retention { bytes_max: 0, age_ms_max: rng.random_range(500..=8_000) },
             // No record reaches this age during the run.
             _ => Retention { bytes_max: 0, age_ms_max: rng.random_range(40_000..=60_000) },
         };
-        let first_before = world.agents().iter().map(|(_, agent)| agent.node().partition().range().0).max();
+        let first_of = |place: &Place| world.agents().iter().map(|(_, agent)| range(agent, *place).0).max();
+        let firsts_before: Vec<_> = places.iter().map(first_of).collect();
         let Retention { bytes_max, age_ms_max } = retention;
         let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
-        world.lock().history.limits.push(limit);
-        let answer = caller.client().set_retention(retention).await;
+        world.lock().history.each_of(place.topic_id, |history| history.limits.push(limit.clone()));
+        let answer = caller.client().set_topic(change_to(retention)).await.map(drop);
         if answer.is_ok() {
-            world.lock().history.limit_confirmed(now_ns());
+            world.lock().history.each_of(place.topic_id, |history| history.limit_confirmed(now_ns()));
         }
-        world.event(format!("retention {retention:?}: {answer:?}"));
+        world.event(format!("retention {retention:?} of {}: {answer:?}", place.topic));
         let alone = sure && before == Retention::default() && plan.workload.trim_ms_mean == 0;
         (sure, before) = (sure && answer.is_ok(), retention);
         // Long enough for the retention to take effect if nothing delays it.
         let aging_ms = if retention.age_ms_max > 0 { rng.random_range(4_000..=10_000) } else { 0 };
         madsim::time::sleep(Duration::from_millis(1_500 + aging_ms)).await;
-        let Ok(described) = caller.client().describe().await else {
+        let Ok(described) = caller.client().list_topics().await else {
             caller.failed();
             continue;
         };
-        let trimmed = first_before.is_some_and(|first| described.first_offset > first);
-        if !trimmed || retention == Retention::default() {
-            continue;
-        }
+        let Some(topic) = described.topics.iter().find(|topic| topic.id == place.topic_id) else { continue };
+        let mut firsts = places.iter().copied().zip(topic.partitions.iter().map(|partition| partition.first_offset));
+        let trimmed =
+            firsts.find(|(place, first)| firsts_before[place.partition as usize].is_some_and(|it| *first > it));
+        let Some((trimmed, first_offset)) = trimmed.filter(|_| retention != Retention::default()) else { continue };
         world.fired("retention");
-        if retention.age_ms_max > 0 && described.first_offset > world.lock().history.trims_asked() {
+        if retention.age_ms_max > 0 && first_offset > world.lock().history[trimmed].trims_asked() {
             world.fired("retention_by_age");
         }
         // All produce calls in flight may end up in one segment.
@@ -116,8 +152,9 @@ pub async fn retention(plan: Plan, world: World) {
 
 /// Removes the retention for good.
 pub async fn keep_everything(mut caller: Caller) {
-    while caller.client().set_retention(Retention::default()).await.is_err() {
-        caller.failed();
-        madsim::time::sleep(Duration::from_millis(100)).await;
-    }
+    caller.insist(|client| async move { client.set_topic(change_to(Retention::default())).await }).await;
+}
+
+fn change_to(Retention { bytes_max, age_ms_max }: Retention) -> TopicChange {
+    TopicChange { bytes_max: Some(bytes_max), age_ms_max: Some(age_ms_max), ..TopicChange::default() }
 }

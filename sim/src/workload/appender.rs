@@ -4,9 +4,9 @@ use super::*;
 use seedlog_client::Conditions;
 
 pub async fn append(mut maker: Maker) {
-    let mut caller = Caller::new(&maker.plan, maker.client);
+    let mut caller = maker.caller();
     let mut expected = 0;
-    while !maker.world.stopping() {
+    while !maker.is_over() {
         // Calls often, because the end of the log moves.
         let soon = maker.plan.workload.pause_ms_mean / 8;
         madsim::time::sleep(pause(soon, &mut maker.rng)).await;
@@ -30,7 +30,7 @@ pub async fn append(mut maker: Maker) {
                     let what = format!("call {call} expected {expected}, was told {named} and that {next} is next");
                     maker.world.complain("linearizable", what);
                 }
-                said(&maker.world, maker.client, called_ns, Said::Next { next });
+                said(&maker.world, maker.client, maker.place, called_ns, Said::Next { next });
                 expected = next;
             }
             // If the outcome is unknown, the log's end may have moved. The next answer tells.
@@ -44,17 +44,17 @@ pub async fn append(mut maker: Maker) {
 
 /// Sends large records for an offset that the log never reaches.
 pub async fn be_refused(mut maker: Maker) {
-    let mut caller = Caller::new(&maker.plan, maker.client);
+    let mut caller = maker.caller();
     maker.plan.workload.record_bytes_max = 12 << 10;
     let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
-    while !maker.world.stopping() {
+    while !maker.is_over() {
         maker.back_off().await;
         // Without a codec, so that the batches stay large.
         let client =
             client_with(maker.plan.site, caller.node(), Options { response_timeout: PATIENCE, ..Options::default() });
         // The outcome is certain without an answer.
         let (call, records) = maker.call_with(1, Produce { outcome: Outcome::Refused, ..Produce::default() });
-        match client.produce_if(records, &conditions).await {
+        match bound(client, maker.place).produce_if(records, &conditions).await {
             Ok(produced) => maker.world.complain("linearizable", format!("call {call} was accepted: {produced:?}")),
             Err(Error::Server(ApiError::ExpectedOffset { .. })) => {}
             Err(_) => caller.failed(),

@@ -4,11 +4,10 @@
 use super::*;
 use crate::history::Seen;
 use seedlog_client::{Fetch, Start};
-use seedlog_runtime::rng::keyed;
 
-pub async fn ask(number: u32, plan: Plan, world: World) {
-    let mut rng = keyed(plan.seed, &["asker".into(), u64::from(number).into()]);
-    let mut caller = Caller::new(&plan, number);
+pub async fn ask(maker: Maker) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
+    let mut caller = Caller::new(&plan, number).at(place);
     // The append times of the records that this client read.
     let mut times: Vec<i64> = vec![0];
     loop {
@@ -18,7 +17,7 @@ pub async fn ask(number: u32, plan: Plan, world: World) {
         let follower = world.is_follower(caller.node());
         let answered = match rng.random_range(0..5) {
             0 => {
-                let described = describe(&world, client_now, number, called_ns).await;
+                let described = describe(&world, client_now, number, place, called_ns).await;
                 if described && follower && world.is_follower(caller.node()) {
                     world.fired("read_index_on_follower");
                 }
@@ -26,10 +25,10 @@ pub async fn ask(number: u32, plan: Plan, world: World) {
             }
             1 => {
                 let time_ms = times[rng.random_range(0..times.len())].saturating_add(rng.random_range(-1..=1));
-                since(&world, client_now, number, time_ms).await
+                since(&world, client_now, number, place, time_ms).await
             }
             kind => {
-                let end = world.lock().history.acked_next_offset();
+                let end = world.lock().history[place].acked_next_offset();
                 let start = match kind {
                     2 => Start::Offset(rng.random_range(0..=end)),
                     3 => Start::Latest,
@@ -38,7 +37,7 @@ pub async fn ask(number: u32, plan: Plan, world: World) {
                 let wait = Duration::from_millis(if rng.random_bool(0.5) { 0 } else { rng.random_range(1..600) });
                 let records_max = rng.random_range(1..20);
                 let fetch = Fetch { start, records_max, bytes_max: rng.random_range(0..8_000), wait };
-                let read = fetch_some(&world, client_now, number, fetch).await;
+                let read = fetch_some(&world, client_now, number, place, fetch).await;
                 times.extend(read.iter().flatten());
                 read.is_some()
             }
@@ -50,29 +49,35 @@ pub async fn ask(number: u32, plan: Plan, world: World) {
     }
 }
 
-async fn describe(world: &World, client: &Client, number: u32, called_ns: u64) -> bool {
-    let Ok(described) = client.describe().await else { return false };
-    said(world, number, called_ns, Said::Range { first: described.first_offset, next: described.next_offset });
-    let token = described.fencing.unwrap_or_default().token;
-    said(world, number, called_ns, Said::FencedBy { token });
+async fn describe(world: &World, client: &Client, number: u32, place: Place, called_ns: u64) -> bool {
+    let Ok(topic) = client.info().await.inspect_err(|error| sent_away(world, number, place, error)) else {
+        return false;
+    };
+    let Some(described) = topic.partitions.get(place.partition as usize).filter(|_| topic.id == place.topic_id) else {
+        world.complain("topics", format!("client {number} asked for {place}, and got {topic:?}"));
+        return false;
+    };
+    said(world, number, place, called_ns, Said::Range { first: described.first_offset, next: described.next_offset });
+    let token = topic.fencing.unwrap_or_default().token;
+    said(world, number, place, called_ns, Said::FencedBy { token });
     world.fired("describe");
     true
 }
 
-async fn since(world: &World, client: &Client, number: u32, time_ms: i64) -> bool {
+async fn since(world: &World, client: &Client, number: u32, place: Place, time_ms: i64) -> bool {
     let called_ns = now_ns();
     let fetch = Fetch { start: Start::Time(time_ms), records_max: 4, bytes_max: 0, wait: Duration::ZERO };
     match client.fetch(fetch).await {
         Ok(records) => {
             let found = records.first().map(|record| record.offset);
-            note(world, number, records);
-            said(world, number, called_ns, Said::Since { time_ms, found, next: 0 });
+            note(world, number, place, records);
+            said(world, number, place, called_ns, Said::Since { time_ms, found, next: 0 });
             world.fired("start_at_a_time");
             true
         }
         Err(error) => match error.out_of_range() {
             Some(range) => {
-                said(world, number, called_ns, Said::Since { time_ms, found: None, next: range.end });
+                said(world, number, place, called_ns, Said::Since { time_ms, found: None, next: range.end });
                 true
             }
             None => false,
@@ -81,7 +86,7 @@ async fn since(world: &World, client: &Client, number: u32, time_ms: i64) -> boo
 }
 
 /// The append times of the records in the answer; `None` without an answer.
-async fn fetch_some(world: &World, client: &Client, number: u32, fetch: Fetch) -> Option<Vec<i64>> {
+async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, fetch: Fetch) -> Option<Vec<i64>> {
     let called_ns = now_ns();
     match client.fetch(fetch).await {
         Ok(records) => {
@@ -98,17 +103,17 @@ async fn fetch_some(world: &World, client: &Client, number: u32, fetch: Fetch) -
             if fetch.start == Start::Latest || fetch.wait > Duration::ZERO {
                 world.fired("waited_and_read");
             }
-            said(world, number, called_ns, Said::Hit { offset: last });
-            Some(note(world, number, records))
+            said(world, number, place, called_ns, Said::Hit { offset: last });
+            Some(note(world, number, place, records))
         }
         Err(error) => {
-            sent_away(world, number, &error);
+            sent_away(world, number, place, &error);
             let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error else { return None };
             let asked_ns = fetch.wait.as_nanos() as u64;
             // Otherwise the record existed and was trimmed.
             let at_the_end = asked >= next;
             if at_the_end {
-                said(world, number, called_ns, Said::Range { first, next });
+                said(world, number, place, called_ns, Said::Range { first, next });
                 // The node's clock may be fast by up to a quarter.
                 if (now_ns() - called_ns) * 10 < asked_ns * 7 {
                     let what = format!(
@@ -124,19 +129,26 @@ async fn fetch_some(world: &World, client: &Client, number: u32, fetch: Fetch) -
 }
 
 /// Notes the records that a client read, and returns their append times.
-pub(super) fn note(world: &World, client: u32, records: Vec<Record>) -> Vec<i64> {
+pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record>) -> Vec<i64> {
     let at_ns = now_ns();
-    let mut world = world.lock();
+    records.iter().for_each(|record| belongs(world, client, place, record));
     let mut times = Vec::new();
     let mut expected = None;
     for Record { offset, value, append_time_ms, .. } in records {
         if expected.is_some_and(|expected| expected != offset) {
             let what = format!("client {client} got offset {offset} where {expected:?} was next");
-            world.history.complaints.push(Complaint { check: "in order", what, at_ns });
+            world.complain("in order", what);
         }
         expected = Some(offset + 1);
         times.push(append_time_ms);
-        world.history.reads.push(Seen { client, offset, value: value.to_vec(), append_time_ms, at_ns });
+        world.lock().history[place].reads.push(Seen { client, offset, value: value.to_vec(), append_time_ms, at_ns });
     }
     times
+}
+
+/// Complains if the record names another partition.
+pub(super) fn belongs(world: &World, client: u32, place: Place, record: &Record) {
+    if record.partition != place.partition {
+        world.complain("topics", format!("client {client} read {place}, and got partition {}", record.partition));
+    }
 }

@@ -5,6 +5,7 @@ use super::*;
 use crate::history::{Copied, Replica};
 use rand::Rng as _;
 use seedlog_backup::{Error as BackupError, Taken, Target};
+use seedlog_log::{PartitionState, TopicInfo};
 use seedlog_runtime::disk::{SimDisk, sim::CrashAt};
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::{blocking, sim};
@@ -46,7 +47,7 @@ impl BackupMachine {
                 let at = [CrashAt::Before, CrashAt::Inside, CrashAt::After][rng.random_range(0..3usize)];
                 self.disk.arm_crash(rng.random_range(0..16), at);
             }
-            let acked = world.lock().history.acked_next_offset();
+            let acked = acked_ends(&world);
             let mut backup = self.spawn(take(self.disk.clone(), Caller::of(&plan, rng.random_range(1..=plan.nodes))));
             let ended = seedlog_runtime::select! {
                 taken = &mut backup => Some(taken.expect("the machine is up")),
@@ -55,7 +56,7 @@ impl BackupMachine {
             };
             self.disk.disarm_crash();
             match ended {
-                Some(taken) => judge(&world, acked, &taken),
+                Some(taken) => judge(&world, &acked, &taken),
                 None => {
                     world.event("the machine of the backups crashes");
                     world.fired("backup_interrupted");
@@ -73,31 +74,37 @@ impl BackupMachine {
         Handle::current().restart(self.id);
     }
 
-    /// Takes the last backup, to which no client appends any more, and restores it. The restored log is compared with
-    /// the nodes' own logs.
-    pub async fn restore(&self, plan: &Plan, world: &World) {
+    /// Takes a backup with all acknowledged records. `None` if a check has failed.
+    pub async fn complete(&self, plan: &Plan, world: &World) -> Option<Target> {
         let mut caller = Caller::new(plan, BACKUP);
         loop {
-            let node = caller.node();
+            let (node, acked) = (caller.node(), acked_ends(world));
             let taken = self.spawn(take(self.disk.clone(), Caller::of(plan, node))).await.expect("the machine is up");
-            judge(world, 0, &taken);
+            judge(world, &acked, &taken);
             if world.complained() {
-                return;
+                return None;
             }
             if taken.is_ok_and(|taken| taken.is_confirmed) {
-                break;
+                return Some(target(self.disk.clone()));
             }
             caller.failed();
             madsim::time::sleep(Duration::from_millis(100)).await;
         }
-        match self.spawn(restore(self.disk.clone())).await.expect("the machine is up") {
-            Ok(replica) => world.lock().history.replicas.push(replica),
-            Err(error) => world.complain("backup", format!("the last backup cannot be restored: {error}")),
+    }
+
+    /// Takes the last backup, to which no client appends any more, and restores it. The restored log is compared with
+    /// the nodes' own logs.
+    pub async fn restore(&self, plan: &Plan, world: &World) {
+        let Some(target) = self.complete(plan, world).await else { return };
+        if let Err(error) =
+            self.spawn(restore(target, self.disk.clone(), world.clone())).await.expect("the machine is up")
+        {
+            world.complain("backup", format!("the last backup cannot be restored: {error}"));
         }
         world.fired("backup_restored");
     }
 
-    fn spawn<F: Future<Output: Send> + Send + 'static>(&self, future: F) -> JoinHandle<F::Output> {
+    pub fn spawn<F: Future<Output: Send> + Send + 'static>(&self, future: F) -> JoinHandle<F::Output> {
         Handle::current().get_node(self.id).expect("the machine is up").spawn(future)
     }
 }
@@ -110,14 +117,28 @@ async fn take(disk: SimDisk, mut caller: Caller) -> Result<Taken, BackupError> {
     seedlog_backup::take(&mut target(disk), caller.client(), |_, _| {}).await
 }
 
-/// `acked`: the log had all records before this offset when the backup began.
-fn judge(world: &World, acked: u64, taken: &Result<Taken, BackupError>) {
-    world.event(format!("the backup: {taken:?}"));
+fn acked_ends(world: &World) -> Vec<(Place, u64)> {
+    world.living().into_iter().map(|place| (place, world.lock().history[place].acked_next_offset())).collect()
+}
+
+fn find(topics: &[TopicInfo], place: Place) -> Option<&PartitionState> {
+    topics.iter().find(|topic| topic.id == place.topic_id)?.partitions.get(place.partition as usize)
+}
+
+/// `acked`: each partition had all records before this offset when the backup began.
+fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<Taken, BackupError>) {
+    world.event(format!("the backup has new records: {:?}", taken.as_ref().map(|taken| taken.new_records)));
     match taken {
-        Ok(taken) if taken.is_confirmed && taken.next_offset < acked => {
-            let what =
-                format!("a backup ends at offset {}, and the log had {acked} records before it", taken.next_offset);
-            world.complain("backup", what);
+        Ok(taken) if taken.is_confirmed => {
+            for (place, acked) in acked {
+                let end = find(&taken.topics, *place).map(|partition| partition.next_offset);
+                if end < Some(*acked) && world.lock().history.is_living(*place) {
+                    world.complain(
+                        "backup",
+                        format!("a backup of {place} ends at {end:?}, and {acked} was acked before"),
+                    );
+                }
+            }
         }
         Ok(_) => {}
         // The next backup asks another server.
@@ -126,24 +147,34 @@ fn judge(world: &World, acked: u64, taken: &Result<Taken, BackupError>) {
     }
 }
 
-async fn restore(disk: SimDisk) -> Result<Replica, String> {
-    let mut target = target(disk.clone());
+async fn restore(mut target: Target, disk: SimDisk, world: World) -> Result<(), String> {
     seedlog_backup::verify(&mut target).await.map_err(|error| error.to_string())?;
     let plan = seedlog_backup::plan(&mut target, None).await.map_err(|error| error.to_string())?;
     let disk: Arc<dyn seedlog_runtime::disk::Disk> = Arc::new(disk);
     let restored = plan.write(&disk, Path::new(RESTORED)).await.map_err(|error| error.to_string())?;
+    if !restored.lacking.is_empty() {
+        return Err(format!("it lacks {:?}", restored.lacking));
+    }
+    let owner = "the restored backup";
+    let list = restored.topics.iter().map(|topic| (topic.name.to_string(), topic.id, topic.partitions.len()));
+    world.lock().history.lists.push((owner.to_owned(), list.collect()));
     blocking(move || {
         let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
         let reader = log.map_err(|error| error.to_string())?.reader;
-        let std::ops::Range { start: first_offset, end } = restored.records;
-        let mut records: Vec<Copied> = Vec::new();
-        while first_offset + (records.len() as u64) < end {
-            let read = reader.values(first_offset + records.len() as u64, end, 256, 1 << 20);
-            for record in read.map_err(|error| error.to_string())? {
-                records.push(Copied::new(record));
+        for place in world.living() {
+            let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
+                continue;
+            };
+            let mut records: Vec<Copied> = Vec::new();
+            while first_offset + (records.len() as u64) < end {
+                let read = reader.values(id, first_offset + records.len() as u64, end, 256, 1 << 20);
+                for record in read.map_err(|error| error.to_string())? {
+                    records.push(Copied::new(record));
+                }
             }
+            world.lock().history[place].replicas.push(Replica { owner: owner.to_owned(), first_offset, records });
         }
-        Ok(Replica { owner: "the restored backup".to_owned(), first_offset, records })
+        Ok(())
     })
     .await
 }

@@ -1,12 +1,14 @@
 //! Chooses the server that a client asks. The client stays with one server for a while, and changes after an error or
 //! after a random number of calls.
 
-use super::client_of;
+use super::{bound, client_of};
+use crate::histories::Place;
 use crate::plan::Plan;
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
-use seedlog_client::Client;
+use seedlog_client::{Client, Error};
 use seedlog_runtime::rng::keyed;
+use std::time::Duration;
 
 /// The most calls that a client makes before it changes the server.
 const STAY_MAX: u32 = 60;
@@ -15,6 +17,7 @@ pub struct Caller {
     site: u32,
     nodes: u32,
     at: u32,
+    place: Place,
     /// The number of calls until the client changes the server.
     stay: u32,
     rng: ChaCha12Rng,
@@ -27,12 +30,37 @@ impl Caller {
         let mut rng = keyed(plan.seed, &["route".into(), u64::from(number).into()]);
         let at = rng.random_range(1..=plan.nodes);
         let stay = rng.random_range(1..=STAY_MAX);
-        Caller { site: plan.site, nodes: plan.nodes, at, stay, rng, tail_records_max: 64, client: None }
+        Caller {
+            site: plan.site,
+            nodes: plan.nodes,
+            at,
+            place: Place::DEFAULT,
+            stay,
+            rng,
+            tail_records_max: 64,
+            client: None,
+        }
     }
 
     /// A caller that always asks `node`.
     pub fn of(plan: &Plan, node: u32) -> Caller {
         Caller { nodes: 1, at: node, ..Caller::new(plan, node) }
+    }
+
+    /// The calls go to this partition.
+    pub fn at(self, place: Place) -> Caller {
+        Caller { place, ..self }
+    }
+
+    /// Repeats a call at changing servers until it succeeds.
+    pub async fn insist<T, F: Future<Output = Result<T, Error>>>(&mut self, call: impl Fn(Client) -> F) -> T {
+        loop {
+            if let Ok(answer) = call(self.client().clone()).await {
+                return answer;
+            }
+            self.failed();
+            madsim::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 
     pub fn with_tail(self, tail_records_max: u32) -> Caller {
@@ -48,7 +76,7 @@ impl Caller {
                 self.move_on();
             }
         }
-        self.client.get_or_insert_with(|| client_of(self.site, self.at, self.tail_records_max))
+        self.client.get_or_insert_with(|| bound(client_of(self.site, self.at, self.tail_records_max), self.place))
     }
 
     /// A client with its own connection, for a stream.

@@ -2,10 +2,9 @@
 //! fails.
 
 use super::*;
-use futures_util::future::join_all;
 use seedlog_client::{
     Cluster, ClusterOptions, Conditions, Delivered, Delivery, Dialer, Produced, ProducerOptions, ProducerSequence,
-    Start,
+    Start, TailError,
 };
 use seedlog_runtime::rng::keyed;
 use tokio::sync::mpsc;
@@ -18,7 +17,8 @@ pub fn find(client: u32, plan: &Plan) -> Cluster {
     let seeds = (0..known).map(|nth| address(plan.site, 1 + (first + nth) % plan.nodes));
     let options = ClusterOptions {
         dialer: Dialer::default(),
-        call_timeout: Duration::from_secs(8),
+        // Some callers give up while their batch is under way.
+        call_timeout: Duration::from_millis(if client == CALLERS && rng.random_bool(0.5) { 1_500 } else { 8_000 }),
         try_max: Duration::from_secs(1),
         refresh_every: Duration::from_secs(10),
         tail_records_max: 1 << rng.random_range(0..7),
@@ -27,18 +27,30 @@ pub fn find(client: u32, plan: &Plan) -> Cluster {
     Cluster::connect_with(seeds, options).expect("addresses")
 }
 
+/// As [`find`], bound to a partition and to the id of its topic.
+pub fn find_at(client: u32, plan: &Plan, place: Place) -> Cluster {
+    find_topic(client, plan, place).partition(place.partition)
+}
+
+/// The same for all partitions of the topic.
+pub fn find_topic(client: u32, plan: &Plan, place: Place) -> Cluster {
+    find(client, plan).topic(place.topic).topic_id(place.topic_id)
+}
+
 /// Numbers its records, and retries each batch until it is in the log exactly once.
 pub async fn produce(mut maker: Maker) {
-    let cluster = find(maker.client, &maker.plan);
-    let (mut life, mut known_end) = (0, 0);
-    let mut sequence = maker.rng.random_range(0..1_000_000);
-    while !maker.world.stopping() {
+    let cluster = find_at(maker.client, &maker.plan, maker.place);
+    let mut next: Option<ProducerSequence> = None;
+    while !maker.is_over() {
         maker.pause().await;
-        let (call, records) = maker.call(Produce { sequence: Some(sequence), life, ..Produce::default() });
-        let id = format!("producer-{}-{life}", maker.client);
-        let producer = Some(ProducerSequence { id, sequence, known_end, ..ProducerSequence::default() });
-        let conditions = Conditions { producer, ..Conditions::default() };
-        sequence += records.len() as u64;
+        let Some(position) = next else {
+            next = cluster.register_producer().await.ok().map(|id| ProducerSequence { id, epoch: 0, sequence: 0 });
+            continue;
+        };
+        let noted = Produce { sequence: Some(position.sequence.into()), life: position.id, ..Produce::default() };
+        let (call, records) = maker.call(noted);
+        let conditions = Conditions { producer: next, ..Conditions::default() };
+        next = Some(position.after(records.len() as u32));
         let mut maybe = false;
         loop {
             maker.world.waits(maker.client, true);
@@ -49,7 +61,6 @@ pub async fn produce(mut maker: Maker) {
                     if produced.repeated {
                         maker.world.fired("repeated_by_the_cluster_client");
                     }
-                    known_end = produced.first_offset + u64::from(produced.count);
                     answered(&maker.world, maker.client, call, &Ok(produced));
                     break;
                 }
@@ -60,13 +71,12 @@ pub async fn produce(mut maker: Maker) {
                 maker.world.complain("exactly once", format!("call {call} of client {}: {error}", maker.client));
             }
             maybe |= error.outcome() == Certainty::Unknown;
-            let forgotten = forgotten(&maker.world, &error);
-            if maker.world.stopping() || forgotten.is_some() {
+            is_gone(&maker.world, maker.client, maker.place, &error);
+            if is_forgotten(&maker.world, &error) || maker.is_over() {
                 if !maybe {
-                    maker.world.lock().history.produces[call].outcome = Outcome::Refused;
+                    maker.world.lock().history[call].outcome = Outcome::Refused;
                 }
-                let Some(log_end) = forgotten else { return };
-                (life, known_end) = (life + 1, log_end);
+                next = None;
                 break;
             }
             maker.back_off().await;
@@ -76,114 +86,88 @@ pub async fn produce(mut maker: Maker) {
 
 /// Whether the server complained about a sequence number. No client that is the only one with its producer id, and
 /// repeats only what it sent before, may get this error.
-fn is_out_of_sequence(error: &Error) -> bool {
-    match error {
-        Error::Server(refused) => matches!(refused, ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. }),
-        Error::Unsettled { last, .. } => is_out_of_sequence(last),
-        _ => false,
-    }
+pub fn is_out_of_sequence(error: &Error) -> bool {
+    use ApiError::{EpochTooOld, SequenceGap, SequenceTooOld};
+    matches!(refusal(error), Some(SequenceTooOld { .. } | SequenceGap { .. } | EpochTooOld { .. }))
 }
 
 /// Several tasks of an application, which share one client and each wait for their records. Each record must be in the
 /// log exactly once.
 pub async fn callers(mut maker: Maker) {
-    let cluster = find(maker.client, &maker.plan);
-    while !maker.world.stopping() {
+    let cluster = find_topic(maker.client, &maker.plan, maker.place);
+    let call = |maker: &mut Maker| {
+        let (cluster, world, client) = (cluster.partition(maker.move_on()), maker.world.clone(), maker.client);
+        let (call, mut records) = maker.call_with(1, Produce::default());
+        async move {
+            let settled = cluster.produce(records.remove(0)).await;
+            note(&world, client, call, settled.clone());
+            settled.is_ok()
+        }
+    };
+    while !maker.is_over() {
         maker.pause().await;
-        let calls = (0..maker.rng.random_range(1..=8)).map(|_| {
-            let (call, mut records) = maker.call_with(1, Produce::default());
-            let (cluster, world, client) = (&cluster, maker.world.clone(), maker.client);
-            async move { note(&world, client, call, cluster.produce(records.remove(0)).await) }
-        });
-        join_all(calls.collect::<Vec<_>>()).await;
+        let calls: Vec<_> = (0..maker.rng.random_range(1..=8)).map(|_| call(&mut maker)).collect();
+        if maker.rng.random_bool(0.05) {
+            // The tasks are cancelled while they wait.
+            let _ = madsim::time::timeout(pause(10, &mut maker.rng), join_all(calls)).await;
+        } else {
+            join_all(calls).await;
+        }
         maker.world.fired("callers_shared_a_stream");
     }
-}
-
-/// A client that stops in the middle of its input again and again, and begins anew with the same id. Requests of its
-/// earlier runs may still arrive. Each record must be in the log exactly once.
-pub async fn resume(mut maker: Maker) {
-    let cluster = find(maker.client, &maker.plan);
-    let id = format!("resumer-{}", maker.client);
-    let mut input: Vec<(usize, Record)> = Vec::new();
-    while !maker.world.stopping() {
+    // Whatever has ended the shared producer, the client must work again in the end.
+    while !maker.plan.deletes(maker.place.topic) && !call(&mut maker).await {
+        fencer::unfence(&mut maker.caller(), &maker.world, maker.place).await;
         maker.back_off().await;
-        let Ok(described) = cluster.describe_with_producer(&id).await else { continue };
-        let there = described.producer.map_or(0, |producer| producer.next_sequence);
-        let producer = cluster.producer(ProducerOptions {
-            id: Some(id.clone()),
-            first_sequence: there,
-            batch_records_max: [1, 3, 1024][maker.rng.random_range(0..3)],
-            delivery_timeout: Duration::from_secs(8),
-            continue_on_error: false,
-            resumes: true,
-            ..ProducerOptions::default()
-        });
-        let mut deliveries = Vec::new();
-        for sequence in there..there + maker.rng.random_range(1..=30) {
-            if input.len() as u64 == sequence {
-                let noted = Produce { sequence: Some(sequence), ..Produce::default() };
-                let (call, mut records) = maker.call_with(1, noted);
-                input.push((call, records.remove(0)));
-            }
-            let Some((call, record)) = input.get(sequence as usize) else { break };
-            let Ok(delivery) = producer.send(record.clone()).await else { break };
-            deliveries.push((*call, delivery));
-            if maker.rng.random_bool(0.2) {
-                maker.pause().await;
-            }
-        }
-        // An interrupted run does not wait for its results.
-        let waits = maker.rng.random_bool(0.5);
-        for (call, delivery) in deliveries.into_iter().filter(|_| waits) {
-            match delivery.await {
-                Err(Error::Server(ApiError::SequenceTooOld { .. })) => maker.world.fired("skipped_what_the_log_had"),
-                // The log no longer says which records of this id it has.
-                Err(error) if forgotten(&maker.world, &error).is_some() => return,
-                Err(_) => {}
-                Ok(there) => note(&maker.world, maker.client, call, Ok(there)),
-            }
-        }
     }
 }
 
-/// Has many records in flight, each of which must be in the log exactly once. Every second producer stops at its first
-/// failure.
+/// More than a node accepts in one record.
+const TOO_LARGE_BYTES: usize = 17 << 10;
+
+/// Has many records in flight for all partitions of its topic, each of which must be in the log exactly once. Every
+/// second producer stops at its first failure. The client replaces a producer that has ended.
 pub async fn pipeline(mut maker: Maker) {
-    let cluster = find(maker.client, &maker.plan);
-    let mut sequence = maker.rng.random_range(0..1_000_000);
-    let (mut life, mut known_end) = (0, 0);
-    while !maker.world.stopping() {
-        // The stopped producer left its last sequence numbers open, so the next one needs another id.
+    let cluster = find_topic(maker.client, &maker.plan, maker.place);
+    let (mut life, mut sequence) = (0, 0);
+    while !maker.is_over() {
         life += 1;
         let continue_on_error = maker.rng.random_bool(0.5);
-        let impatient = !continue_on_error && maker.rng.random_bool(0.3);
+        // A short deadline ends while batches are under way.
+        let delivery_timeout = Duration::from_millis(match maker.rng.random_range(0..3) {
+            0 if continue_on_error => maker.rng.random_range(30..1_000),
+            0 => 0,
+            _ => 8_000,
+        });
         let producer = cluster.producer(ProducerOptions {
-            id: maker.rng.random_bool(0.5).then(|| format!("producer-{}-{life}", maker.client)),
-            known_end,
-            first_sequence: sequence,
             buffer_bytes_max: maker.rng.random_range(1 << 10..32 << 10),
             batch_records_max: [1, 3, 1024][maker.rng.random_range(0..3)],
-            delivery_timeout: if impatient { Duration::ZERO } else { Duration::from_secs(8) },
+            delivery_timeout,
             continue_on_error,
             ..ProducerOptions::default()
         });
         let (sent, deliveries) = mpsc::unbounded_channel();
-        let settling = tokio::spawn(settle(maker.world.clone(), maker.client, deliveries));
-        let mut ended = false;
-        while !maker.world.stopping() && !ended {
+        let deadline = continue_on_error.then_some(delivery_timeout);
+        let settling = tokio::spawn(settle(maker.world.clone(), maker.client, deliveries, deadline));
+        let (mut ended, until_ns) = (false, now_ns() + pause(8_000, &mut maker.rng).as_nanos() as u64);
+        while !maker.is_over() && !ended && now_ns() < until_ns {
             for _ in 0..maker.rng.random_range(1..=4) {
-                let in_order = (!continue_on_error).then_some(life);
-                let noted = Produce { sequence: Some(sequence), in_order, life, ..Produce::default() };
-                let (call, mut records) = maker.call_with(1, noted);
+                let (client, partition, in_order) =
+                    (maker.client, maker.move_on(), (!continue_on_error).then_some(life));
+                let noted = Produce { client, sequence: Some(sequence), in_order, life, ..Produce::default() };
+                let (call, record) = if maker.rng.random_bool(0.01) {
+                    producer::single(&maker.world, maker.place, TOO_LARGE_BYTES, noted)
+                } else {
+                    let (call, mut records) = maker.call_with(1, noted);
+                    (call, records.remove(0))
+                };
                 sequence += 1;
-                match producer.send(records.remove(0)).await {
+                match producer.send_to(partition, record).await {
                     Ok(delivery) => _ = sent.send((call, delivery)),
                     Err(error) => {
                         if !continue_on_error {
                             maker.world.fired("producer_ended_at_a_failure");
                         }
-                        known_end = forgotten(&maker.world, &error).unwrap_or(known_end);
                         answered(&maker.world, maker.client, call, &Err(error));
                         ended = true;
                     }
@@ -197,23 +181,31 @@ pub async fn pipeline(mut maker: Maker) {
     }
 }
 
-/// Notes the result of each record. Returns how many of them the log already had when they were sent again.
+/// Notes the result of each record, which must come soon after the `deadline`. Returns how many records the log already
+/// had when they were sent again.
 pub(super) async fn settle(
     world: World,
     client: u32,
-    mut deliveries: mpsc::UnboundedReceiver<(usize, Delivery)>,
+    mut deliveries: mpsc::UnboundedReceiver<(CallId, Delivery)>,
+    deadline: Option<Duration>,
 ) -> usize {
     let mut repeated = 0;
     // A log that remembers very few producers may forget one again before each of its tries, so nothing limits its wait.
     let waits = |begins| {
-        if seedlog_log::producers_max() >= 10 {
+        if !world.lock().forgets_producers {
             world.waits(client, begins);
         }
     };
     while let Some((call, delivery)) = deliveries.recv().await {
         waits(true);
+        let began = madsim::time::Instant::now();
         let settled = delivery.await;
         waits(false);
+        // A try that has begun may end later.
+        if let Some(deadline) = deadline.filter(|deadline| began.elapsed() > *deadline + PATIENCE) {
+            let what = format!("call {call} of client {client} took {:?} of at most {deadline:?}", began.elapsed());
+            world.complain("liveness", what);
+        }
         repeated += usize::from(matches!(settled, Ok(Delivered { repeated: true, .. })));
         note(&world, client, call, settled);
     }
@@ -221,37 +213,65 @@ pub(super) async fn settle(
 }
 
 /// Notes the result of one record.
-fn note(world: &World, client: u32, call: usize, settled: Result<Delivered, Error>) {
+pub fn note(world: &World, client: u32, call: CallId, settled: Result<Delivered, Error>) {
     match &settled {
         Ok(Delivered { repeated: true, .. }) => world.fired("repeated_by_the_cluster_client"),
         Err(error) if is_out_of_sequence(error) => {
             world.complain("exactly once", format!("call {call} of client {client}: {settled:?}"));
         }
-        _ => {}
+        Err(error) => _ = is_forgotten(world, error),
+        Ok(_) => {}
     }
-    let produced = settled.map(|there| Produced { first_offset: there.offset, count: 1, repeated: there.repeated });
-    answered(world, client, call, &produced);
+    answered(world, client, call, &settled.map(produced));
+}
+
+pub fn produced(Delivered { offset, repeated, partition, topic_id }: Delivered) -> Produced {
+    Produced { first_offset: offset, count: 1, repeated, partition, topic_id }
 }
 
 /// Follows the tail. Only trimmed records may be missing.
-pub async fn follow(number: u32, plan: Plan, world: World) {
-    let mut rng = keyed(plan.seed, &["consumer".into(), u64::from(number).into()]);
-    let mut tail = find(number, &plan).tail(Start::Earliest);
+pub async fn follow(maker: Maker) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
+    let mut tail = find_at(number, &plan, place).tail(Start::Earliest);
     loop {
         let error = match tail.next().await {
             Ok(record) => {
-                consumer::see(&world, number, record);
+                consumer::see(&world, number, place, record);
                 continue;
             }
             Err(error) => error,
         };
         world.event(format!("consumer {number}: {error}"));
-        sent_away(&world, number, &error);
+        sent_away(&world, number, place, &error);
         // The log was trimmed: continue at its new start.
         if let Some(valid) = error.out_of_range()
             && tail.offset().is_some_and(|next| next < valid.start)
         {
             tail.seek(valid.start);
+        }
+        madsim::time::sleep(backoff(&mut rng)).await;
+    }
+}
+
+/// The same for all partitions of a topic. `got` sees each record.
+pub async fn follow_topic(maker: Maker, got: impl Fn(&Record)) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
+    let mut tail = find_topic(number, &plan, place).topic_tail(Start::Earliest);
+    loop {
+        let TailError { partition, error } = match tail.next().await {
+            Ok(record) => {
+                got(&record);
+                consumer::see(&world, number, place.with(record.partition), record);
+                continue;
+            }
+            Err(error) => error,
+        };
+        world.event(format!("consumer {number}: {error}"));
+        sent_away(&world, number, place, &error);
+        if let (Some(partition), Some(valid)) = (partition, error.out_of_range())
+            && tail.offset(partition).is_some_and(|next| next < valid.start)
+        {
+            tail.seek(partition, valid.start);
         }
         madsim::time::sleep(backoff(&mut rng)).await;
     }

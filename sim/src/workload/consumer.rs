@@ -3,13 +3,12 @@
 use super::*;
 use crate::history::Seen;
 use seedlog_client::Start;
-use seedlog_runtime::rng::keyed;
 
 /// Follows the tail. After each interruption, continues one past the last record that it saw.
-pub async fn follow(number: u32, plan: Plan, world: World) {
-    let mut rng = keyed(plan.seed, &["consumer".into(), u64::from(number).into()]);
+pub async fn follow(maker: Maker) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
     let mut next = None::<u64>;
-    let mut caller = Caller::new(&plan, number).with_tail(if number.is_multiple_of(2) { 1 } else { 16 });
+    let mut caller = Caller::new(&plan, number).at(place).with_tail(if number.is_multiple_of(2) { 1 } else { 16 });
     loop {
         let start = next.map_or(Start::Earliest, Start::Offset);
         let Ok(mut records) = caller.fresh().consume_stream(start).await else {
@@ -25,11 +24,11 @@ pub async fn follow(number: u32, plan: Plan, world: World) {
             match record {
                 Ok(record) => {
                     next = Some(record.offset + 1);
-                    see(&world, number, record);
+                    see(&world, number, place, record);
                 }
                 Err(error) => {
                     world.event(format!("consumer {number}: {error}"));
-                    sent_away(&world, number, &error);
+                    sent_away(&world, number, place, &error);
                     // The log was trimmed: continue at its new start.
                     if let Some(valid) = error.out_of_range()
                         && next.is_some_and(|next| next < valid.start)
@@ -45,8 +44,9 @@ pub async fn follow(number: u32, plan: Plan, world: World) {
     }
 }
 
-pub fn see(world: &World, client: u32, record: Record) {
-    let applied = world.applied_end();
+pub fn see(world: &World, client: u32, place: Place, record: Record) {
+    let applied = world.applied_end(place);
+    asker::belongs(world, client, place, &record);
     if record.offset >= applied {
         world.complain(
             "one truth",
@@ -55,8 +55,10 @@ pub fn see(world: &World, client: u32, record: Record) {
     }
     let mut world = world.lock();
     let at_ns = now_ns();
-    world.trace.event(at_ns, format!("client {client} reads offset {} of term {}", record.offset, record.term));
+    world
+        .trace
+        .event(at_ns, format!("client {client} reads offset {} of term {} in {place}", record.offset, record.term));
     let Record { offset, value, append_time_ms, .. } = record;
-    world.tails.insert(client, (offset + 1, at_ns));
-    world.history.seen.push(Seen { client, offset, value: value.to_vec(), append_time_ms, at_ns });
+    world.tails.insert((client, place), (offset + 1, at_ns));
+    world.history[place].seen.push(Seen { client, offset, value: value.to_vec(), append_time_ms, at_ns });
 }

@@ -1,134 +1,190 @@
-//! A producer that numbers its records and sends unanswered ones again, over a stream with several requests in flight.
-//! Each record must be in the log exactly once, in order.
+//! A registered producer that numbers its batches itself. It has up to five in flight for each partition of its topic,
+//! sends unanswered ones again, and raises an epoch when it gives up a batch. Each record must be in the log at most
+//! once, in order.
 
 use super::*;
-use seedlog_client::{Conditions, ProduceResults, Produced, ProducerSequence};
-use std::collections::VecDeque;
-use tokio::sync::mpsc;
+use futures_util::future::join;
+use seedlog_client::{Conditions, IN_FLIGHT_MAX as WINDOW_MAX, ProduceResults, ProduceSender, ProducerSequence};
 
 /// A call without a final answer.
 #[derive(Clone)]
 struct Open {
-    call: usize,
+    call: CallId,
     records: Vec<Record>,
-    sequence: u64,
-    /// Whether it was sent at least once, and so may have been written.
+    position: ProducerSequence,
+    /// The batch expects an offset that the log never reaches, so the log refuses it.
+    is_bad: bool,
+    /// Whether an earlier try may have written it.
     maybe: bool,
 }
 
-/// What the answers of one stream said.
-#[derive(Default)]
-struct Settled {
-    acked: usize,
-    /// The call after the acknowledged ones was certainly not written.
-    surely_not: bool,
-    /// The offset after the last acknowledged record; 0 if there is none.
-    end: u64,
-    /// The log refused that call because it has forgotten the producer. This is the end of the log.
-    forgotten: Option<u64>,
+/// The state of one producer id.
+struct Registered {
+    /// By partition: the position of the next new batch.
+    next: Vec<ProducerSequence>,
+    /// The number of records so far, in all partitions and epochs.
+    made: u64,
+    open: Vec<Open>,
 }
 
 pub async fn produce(mut maker: Maker) {
-    let mut open: VecDeque<Open> = VecDeque::new();
-    let (mut life, mut known_end) = (0, 0);
-    let mut caller = Caller::new(&maker.plan, maker.client);
-    let mut next_sequence = maker.rng.random_range(0..1_000_000);
-    while !maker.world.stopping() {
+    let mut caller = maker.caller();
+    while !maker.is_over() {
         maker.back_off().await;
-        let opened = caller.fresh().produce_stream().await;
-        let Ok((mut requests, answers)) = opened else {
+        let Ok(id) = caller.client().register_producer().await else {
             caller.failed();
             continue;
         };
-        let (sent, sent_calls) = mpsc::unbounded_channel();
-        let answering = tokio::spawn(settle(maker.world.clone(), maker.client, sent_calls, answers));
-        let mut at = 0;
-        // First all unanswered calls again, in order; then new ones.
-        while !answering.is_finished() && (at < open.len() || !maker.world.stopping()) {
-            if at == open.len() {
-                maker.pause().await;
-                let noted = Produce { sequence: Some(next_sequence), life, ..Produce::default() };
-                let (call, records) = maker.call(noted);
-                let sequence = next_sequence;
-                next_sequence += records.len() as u64;
-                open.push_back(Open { call, records, sequence, maybe: false });
+        let next = vec![ProducerSequence { id, epoch: 0, sequence: 0 }; maker.partitions() as usize];
+        let mut producer = Registered { next, made: 0, open: Vec::new() };
+        producer.work(&mut maker, &mut caller).await;
+        producer.give_up(&maker.world, |_| true);
+    }
+}
+
+impl Registered {
+    /// Returns when the client stops or wants a new id, or when the log has forgotten the id.
+    async fn work(&mut self, maker: &mut Maker, caller: &mut Caller) {
+        let mut stream = caller.client().produce_stream().await.ok();
+        while !maker.is_over() {
+            let Some((requests, answers)) = &mut stream else {
+                caller.failed();
+                maker.back_off().await;
+                stream = caller.fresh().produce_stream().await.ok();
+                continue;
+            };
+            let added = self.add(maker);
+            let (acked, error) = self.exchange(maker, requests, answers).await;
+            if error.is_none() && maker.rng.random_bool(0.05) {
+                // The client acts as if the answers were lost, and asks another server.
+                stream = None;
+                continue;
             }
-            let Open { call, records, sequence, maybe } = open[at].clone();
-            let id = format!("producer-{}-{life}", maker.client);
-            let producer = Some(ProducerSequence { id, sequence, known_end, ..ProducerSequence::default() });
-            let conditions = Conditions { producer, ..Conditions::default() };
-            let was_sent = sent.send((call, maybe)).is_ok() && requests.send_if(records, &conditions).await.is_ok();
-            if !was_sent {
+            self.open.drain(..acked);
+            for _ in 0..added {
+                if !maker.is_over() {
+                    maker.pause().await;
+                }
+            }
+            let error = match error {
+                Some(error) => error,
+                None if maker.rng.random_bool(0.02) => return,
+                None => continue,
+            };
+            stream = None;
+            if is_forgotten(&maker.world, &error) {
+                // Each registration makes the log forget another producer, which must get some time to write.
+                return madsim::time::sleep(pause(600, &mut maker.rng)).await;
+            }
+            let Open { call, is_bad, .. } = self.open[0];
+            if is_bad {
+                // The log has none of the later batches of this partition.
+                self.give_up(&maker.world, |open| open.call == call);
+                self.raise_epoch(&maker.world, call.place);
+            } else if maker.rng.random_bool(0.1) {
+                // The log may still get these batches, but not after one of the new epoch.
+                self.give_up(&maker.world, |open| open.call.place == call.place);
+                self.raise_epoch(&maker.world, call.place);
+            }
+        }
+    }
+
+    /// Makes new batches, and returns their number.
+    fn add(&mut self, maker: &mut Maker) -> usize {
+        let before = self.open.len();
+        let wanted = [1, 1, 2, 3, WINDOW_MAX, IN_FLIGHT_MAX][maker.rng.random_range(0..6)];
+        for _ in before..wanted {
+            let next = &mut self.next[maker.move_on() as usize];
+            if self.open.iter().filter(|open| open.call.place == maker.place).count() == WINDOW_MAX {
                 break;
             }
-            open[at].maybe = true;
-            at += 1;
+            // If the log refuses a producer's first batch, the second one must not become the start.
+            let is_bad = maker.rng.random_bool(if next.sequence == 0 { 0.3 } else { 0.02 });
+            let (call, records) =
+                maker.call(Produce { sequence: Some(self.made), life: next.id, ..Produce::default() });
+            self.made += records.len() as u64;
+            let position = std::mem::replace(next, next.after(records.len() as u32));
+            self.open.push(Open { call, records, position, is_bad, maybe: false });
         }
-        drop((requests, sent));
-        caller.failed();
-        let Settled { acked, surely_not, end, forgotten } = answering.await.expect("it does not panic");
-        known_end = known_end.max(end);
-        open.drain(..acked);
-        // Only this call: the outcome of those behind it is unknown.
-        if let (true, Some(failed)) = (surely_not, open.front_mut()) {
-            failed.maybe = false;
-        }
-        if let Some(log_end) = forgotten {
-            // The log may have the unanswered calls. The client gives them up and begins anew with another id.
-            give_up(&maker.world, &mut open);
-            (life, known_end) = (life + 1, log_end);
-        }
+        self.open.len() - before
     }
-    give_up(&maker.world, &mut open);
-}
 
-fn give_up(world: &World, open: &mut VecDeque<Open>) {
-    for Open { call, .. } in open.drain(..).filter(|open| !open.maybe) {
-        world.lock().history.produces[call].outcome = Outcome::Refused;
-    }
-}
-
-/// Takes answers up to the first error.
-async fn settle(
-    world: World,
-    client: u32,
-    mut sent: mpsc::UnboundedReceiver<(usize, bool)>,
-    mut answers: ProduceResults,
-) -> Settled {
-    let mut settled = Settled::default();
-    while let Some((call, again)) = sent.recv().await {
-        match answers.next().await {
-            Some(Ok(produced)) => {
-                note_repeat(&world, client, call, again, &produced);
-                answered(&world, client, call, &Ok(produced));
-                settled.acked += 1;
-                settled.end = produced.first_offset + u64::from(produced.count);
-            }
-            Some(Err(error)) => {
-                world.event(format!("producer {client} call {call}: {error}"));
-                if let Error::Server(ApiError::SequenceTooOld { .. }) = error {
-                    world.complain("exactly once", format!("call {call} of client {client}, sent again: {error}"));
+    /// Sends all open batches. Returns how many were acknowledged, and the error of the next one.
+    async fn exchange(
+        &mut self,
+        maker: &Maker,
+        requests: &mut ProduceSender,
+        answers: &mut ProduceResults,
+    ) -> (usize, Option<Error>) {
+        let sending = async {
+            for Open { call, records, position, is_bad, .. } in self.open.clone() {
+                let expected_offset = is_bad.then_some(1 << 40);
+                let conditions = Conditions { producer: Some(position), expected_offset, ..Conditions::default() };
+                requests.set_partition(call.place.partition);
+                if requests.send_if(records, &conditions).await.is_err() {
+                    return;
                 }
-                // If the call was sent before, that attempt may have written it.
-                settled.surely_not = error.outcome() == Certainty::NotWritten && !again;
-                settled.forgotten = forgotten(&world, &error);
-                return settled;
             }
-            None => break,
+        };
+        let ((), (acked, error)) = join(sending, settle(maker, &self.open, answers)).await;
+        let is_refused = error.as_ref().is_some_and(|error| error.outcome() == Certainty::NotWritten);
+        for (nth, open) in self.open.iter_mut().enumerate() {
+            open.maybe |= !(open.is_bad || nth == acked && is_refused);
+        }
+        (acked, error)
+    }
+
+    /// Numbers the open batches of the partition from 0.
+    fn raise_epoch(&mut self, world: &World, place: Place) {
+        world.fired("epoch_raised");
+        let next = &mut self.next[place.partition as usize];
+        (next.epoch, next.sequence) = (next.epoch + 1, 0);
+        for open in self.open.iter_mut().filter(|open| open.call.place == place) {
+            (open.position, open.maybe) = (*next, false);
+            *next = next.after(open.records.len() as u32);
         }
     }
-    settled
+
+    fn give_up(&mut self, world: &World, is_chosen: impl Fn(&Open) -> bool) {
+        for open in self.open.extract_if(.., |open| is_chosen(open)).filter(|open| !open.maybe) {
+            world.lock().history[open.call].outcome = Outcome::Refused;
+        }
+    }
 }
 
-fn note_repeat(world: &World, client: u32, call: usize, again: bool, produced: &Produced) {
-    match (produced.repeated, again) {
-        (true, true) => world.fired("repeated"),
-        (true, false) => {
-            world.complain(
-                "exactly once",
-                format!("call {call} of client {client} was sent once, and its answer says that it was repeated"),
-            );
+/// Takes answers up to the first error. Returns their number, and the error.
+async fn settle(maker: &Maker, sent: &[Open], answers: &mut ProduceResults) -> (usize, Option<Error>) {
+    let Maker { world, client, .. } = maker;
+    let mut repeated = vec![0; maker.partitions() as usize];
+    for (nth, Open { call, maybe, .. }) in sent.iter().enumerate() {
+        let complain = |what: &str| world.complain("exactly once", format!("call {call} of client {client}: {what}"));
+        // No answer comes for a request that could not be sent.
+        let answer = madsim::time::timeout(PATIENCE, answers.next()).await.ok().flatten();
+        let produced = match answer.unwrap_or(Err(Error::ConnectionBroken)) {
+            Ok(produced) => produced,
+            Err(error) => {
+                world.event(format!("producer {client} call {call}: {error}"));
+                is_gone(world, *client, call.place, &error);
+                // A batch may overtake an earlier one whose server had to wait for a leader.
+                let follows = sent[..nth].iter().any(|earlier| earlier.call.place == call.place);
+                let has_overtaken = follows && matches!(error, Error::Server(ApiError::SequenceGap { .. }));
+                if cluster::is_out_of_sequence(&error) && !has_overtaken {
+                    complain(&error.to_string());
+                }
+                return (nth, Some(error));
+            }
+        };
+        if produced.repeated {
+            world.fired("repeated");
+            if !maybe {
+                complain("it was sent once, and its answer says that it was repeated");
+            }
+            repeated[call.place.partition as usize] += 1;
+            if repeated[call.place.partition as usize] == WINDOW_MAX {
+                world.fired("five_batches_repeated");
+            }
         }
-        (false, _) => {}
+        answered(world, *client, *call, &Ok(produced));
     }
+    (sent.len(), None)
 }

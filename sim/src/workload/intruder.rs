@@ -1,10 +1,12 @@
-//! Clients that try calls without a permission, most often while a policy is replaced. One client has no permission, and
-//! one may only read.
+//! Clients that try calls without a permission, most often while a policy is replaced. One client has no permission,
+//! one may only read, and the tenant may use only one topic.
 
-use super::{GUEST, PATIENCE};
+use super::{GUEST, PATIENCE, TENANT, cluster, producer};
 use crate::access::PolicyDisk;
+use crate::histories::Place;
+use crate::history::Produce;
 use crate::machine::address;
-use crate::plan::Plan;
+use crate::plan::{NAMES, Plan};
 use crate::world::World;
 use futures_util::StreamExt as _;
 use rand::RngExt as _;
@@ -13,8 +15,9 @@ use seedlog_api::raft_v1::raft_client::RaftClient;
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    ConsumeRequest, DescribeRequest, FenceRequest, Fencing, GetServersRequest, ProduceRequest, Record,
-    RemoveServerRequest, SetRetentionRequest, TrimRequest,
+    BackupRequest, ConsumeRequest, ContinueAtRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest,
+    GetServersRequest, ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest,
+    SetTopicRequest, TopicChange, TrimRequest,
 };
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::channel;
@@ -22,25 +25,50 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 4] = ["Consume", "ConsumeStream", "GetServers", "Describe"];
-const CHANGING: [&str; 7] = ["Produce", "ProduceStream", "Trim", "SetRetention", "Fence", "RemoveServer", "Room"];
+const READING: [&str; 5] = ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "ListTopics"];
+const CHANGING: [&str; 11] = [
+    "Produce",
+    "ProduceStream",
+    "RegisterProducer",
+    "Trim",
+    "SetTopic",
+    "Fence",
+    "CreateTopic",
+    "DeleteTopic",
+    "ContinueAt",
+    "RemoveServer",
+    "Room",
+];
+/// The tenant needs these calls for its own topic.
+const WITHOUT_A_TOPIC: [&str; 2] = ["GetServers", "RegisterProducer"];
+const OF_THE_TENANT: &str = NAMES[0];
 
 /// Nodes read their policy again within this time.
 const READ_AGAIN_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// `policies` are the disks with the policies of all nodes.
 pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<PolicyDisk>) {
-    let calls = if client == GUEST { CHANGING.to_vec() } else { [&READING[..], &CHANGING].concat() };
+    let mut calls = if client == GUEST { CHANGING.to_vec() } else { [&READING[..], &CHANGING, &["Backup"]].concat() };
+    // No caller may learn whether a foreign topic exists.
+    let mut topics: Vec<&str> = plan.topics().into_iter().map(|(topic, _)| topic).chain(["", "unknown"]).collect();
+    let own = (client == TENANT).then_some(OF_THE_TENANT);
+    calls.retain(|call| own.is_none() || !WITHOUT_A_TOPIC.contains(call));
+    topics.retain(|topic| Some(*topic) != own);
     let mut rng = keyed(plan.seed, &["intruder".into(), u64::from(client).into()]);
     for number in 0.. {
         madsim::time::sleep(Duration::from_millis(rng.random_range(500..5_000))).await;
+        let place = own.and_then(|own| world.lock().history.find((own, 0)));
+        if let Some(place) = place.filter(|_| !world.stopping()) {
+            work_as_the_tenant(&plan, &world, place, rng.random_range(1..=plan.nodes)).await;
+        }
         policies.iter().for_each(|policy| policy.replace(number));
         world.fired("policy_replaced");
         let until = madsim::time::Instant::now() + READ_AGAIN_WITHIN;
         while madsim::time::Instant::now() < until {
             let node = rng.random_range(1..=plan.nodes);
             let call = calls[rng.random_range(0..calls.len())];
-            let answer = madsim::time::timeout(PATIENCE, try_to(call, &address(plan.site, node))).await;
+            let topic = topics[rng.random_range(0..topics.len())];
+            let answer = madsim::time::timeout(PATIENCE, try_to(call, topic, own, &address(plan.site, node))).await;
             match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
                 Err(refused) if matches!(refused.code(), Code::PermissionDenied | Code::Unauthenticated) => {
                     world.fired("intruder_refused")
@@ -48,11 +76,35 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
                 // The node does not serve, or belongs to a release without the call.
                 Err(unreached) if is_unreached(&unreached) => madsim::time::sleep(Duration::from_millis(50)).await,
                 answer => {
-                    let what = format!("node {node} answered {call}, which client {client} may not call: {answer:?}");
+                    let what = format!(
+                        "node {node} answered {call} for {topic:?}, which client {client} may not call: {answer:?}"
+                    );
                     return world.complain("access", what);
                 }
             }
-            madsim::time::sleep(Duration::from_millis(rng.random_range(1..40))).await;
+            madsim::time::sleep(Duration::from_millis(rng.random_range(1..60))).await;
+        }
+    }
+}
+
+/// No check may stand in the way of the tenant's own topic, and the id of another topic must not open that one.
+async fn work_as_the_tenant(plan: &Plan, world: &World, place: Place, node: u32) {
+    let (call, record) = producer::single(world, place, 0, Produce { client: TENANT, ..Produce::default() });
+    let client = cluster::find_at(TENANT, plan, place);
+    cluster::note(world, TENANT, call, client.produce(record).await);
+    if let Ok(record) = client.topic_id(Place::DEFAULT.topic_id).consume(0).await {
+        world.complain("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
+    }
+    for call in ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "SetTopic"] {
+        match madsim::time::timeout(PATIENCE, try_to(call, place.topic, None, &address(plan.site, node))).await {
+            Ok(Err(refused)) if refused.code() == Code::PermissionDenied => {
+                world.complain(
+                    "access",
+                    format!("node {node} refused {call} for the topic of client {TENANT}: {refused}"),
+                );
+            }
+            Ok(Ok(())) => world.fired("tenant_served"),
+            _ => {}
         }
     }
 }
@@ -62,14 +114,17 @@ fn is_unreached(status: &Status) -> bool {
     matches!(status.code(), Cancelled | DeadlineExceeded | Unavailable | Unimplemented | Unknown)
 }
 
-async fn try_to(call: &str, at: &str) -> Result<(), Status> {
+/// `own` is the topic whose name the caller may learn.
+async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<(), Status> {
     let channel = channel(at).expect("an address");
     let (mut log, mut admin) = (LogClient::new(channel.clone()), AdminClient::new(channel.clone()));
+    let (topic, partition) = (topic.to_owned(), Some(0));
     let stolen = || ProduceRequest {
+        topic: topic.clone(),
         record: Some(Record { value: "stolen".into(), ..Record::default() }),
         ..ProduceRequest::default()
     };
-    let consume = ConsumeRequest::default();
+    let consume = ConsumeRequest { topic: topic.clone(), partition, ..ConsumeRequest::default() };
     match call {
         "Produce" => log.produce(stolen()).await.map(drop),
         "ProduceStream" => {
@@ -82,13 +137,22 @@ async fn try_to(call: &str, at: &str) -> Result<(), Status> {
             [only] if only.id.is_empty() && only.term == 0 => Err(Status::permission_denied("only the own address")),
             _ => Ok(()),
         },
-        "Describe" => admin.describe(DescribeRequest::default()).await.map(drop),
-        "Trim" => admin.trim(TrimRequest { first_offset: 1, ..TrimRequest::default() }).await.map(drop),
-        "SetRetention" => admin.set_retention(SetRetentionRequest::default()).await.map(drop),
-        "Fence" => {
-            let fencing = Some(Fencing { token: 1, required: false });
-            admin.fence(FenceRequest { fencing, ..FenceRequest::default() }).await.map(drop)
+        "RegisterProducer" => log.register_producer(RegisterProducerRequest {}).await.map(drop),
+        "ListTopics" => {
+            let topics = admin.list_topics(ListTopicsRequest {}).await?.into_inner().topics;
+            let foreign = topics.iter().find(|topic| Some(&*topic.name) != own);
+            foreign.map(drop).ok_or_else(|| Status::permission_denied("no foreign topic"))
         }
+        "DescribeTopic" => admin.describe_topic(DescribeTopicRequest { topic, ..Default::default() }).await.map(drop),
+        "CreateTopic" => admin.create_topic(CreateTopicRequest { topic, settings: None }).await.map(drop),
+        "DeleteTopic" => admin.delete_topic(DeleteTopicRequest { topic, topic_id: None }).await.map(drop),
+        "ContinueAt" => admin.continue_at(ContinueAtRequest { topic, partition, ..Default::default() }).await.map(drop),
+        "Trim" => admin.trim(TrimRequest { topic, partition, first_offset: 1, topic_id: None }).await.map(drop),
+        "SetTopic" | "Fence" => {
+            let change = Some(TopicChange { fencing_token: (call == "Fence").then_some(1), ..TopicChange::default() });
+            admin.set_topic(SetTopicRequest { topic, topic_id: None, change }).await.map(drop)
+        }
+        "Backup" => admin.backup(BackupRequest::default()).await.map(drop),
         "RemoveServer" => admin.remove_server(RemoveServerRequest::default()).await.map(drop),
         "Room" => RaftClient::new(channel).room(RoomRequest::default()).await.map(drop),
         other => unreachable!("no call {other}"),

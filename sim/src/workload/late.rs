@@ -2,15 +2,14 @@
 
 use super::*;
 use seedlog_client::Start;
-use seedlog_runtime::rng::keyed;
 
 /// A tail that begins this many records before the end is far behind.
 const FAR_BEHIND: u64 = 1_000;
 const TAIL_RECORDS_MAX: u32 = 1_024;
 
-pub async fn begin(number: u32, plan: Plan, world: World) {
-    let mut rng = keyed(plan.seed, &["late tail".into(), u64::from(number).into()]);
-    let mut caller = Caller::new(&plan, number).with_tail(TAIL_RECORDS_MAX);
+pub async fn begin(maker: Maker) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
+    let mut caller = Caller::new(&plan, number).at(place).with_tail(TAIL_RECORDS_MAX);
     let mut last_time_ms = 0;
     loop {
         madsim::time::sleep(pause(1_000, &mut rng)).await;
@@ -20,12 +19,12 @@ pub async fn begin(number: u32, plan: Plan, world: World) {
             1 => Start::Time(last_time_ms + rng.random_range(-500..=3_000)),
             _ => Start::Earliest,
         };
-        let before = Before::now(&world);
+        let before = Before::now(&world, place);
         let acked = before.acked;
         let read = async {
             let mut records = caller.fresh().consume_stream(start).await.ok()?;
             let first = records.next().await?.ok()?;
-            began(&world, number, start, &first, before);
+            began(&world, number, place, start, &first, before);
             let mut read = vec![first];
             // Reads what the log had at the beginning, which need not take long.
             while read.len() as u64 <= FAR_BEHIND && read.last().is_some_and(|last| last.offset + 1 < acked) {
@@ -40,7 +39,7 @@ pub async fn begin(number: u32, plan: Plan, world: World) {
         if read.len() as u64 > FAR_BEHIND {
             world.fired("tail_far_behind");
         }
-        last_time_ms = asker::note(&world, number, read).last().copied().unwrap_or_default();
+        last_time_ms = asker::note(&world, number, place, read).last().copied().unwrap_or_default();
     }
 }
 
@@ -53,19 +52,19 @@ struct Before {
 }
 
 impl Before {
-    fn now(world: &World) -> Before {
-        let history = &world.lock().history;
+    fn now(world: &World, place: Place) -> Before {
+        let history = &world.lock().history[place];
         Before { called_ns: now_ns(), acked: history.acked_next_offset() }
     }
 }
 
 /// Checks the first record of a tail.
-fn began(world: &World, number: u32, start: Start, first: &Record, before: Before) {
+fn began(world: &World, number: u32, place: Place, start: Start, first: &Record, before: Before) {
     let Before { called_ns, acked } = before;
     let offset = first.offset;
     match start {
         Start::Time(time_ms) => {
-            said(world, number, called_ns, Said::Since { time_ms, found: Some(offset), next: 0 });
+            said(world, number, place, called_ns, Said::Since { time_ms, found: Some(offset), next: 0 });
             world.fired("tail_from_a_time");
         }
         Start::Latest => {
@@ -76,7 +75,7 @@ fn began(world: &World, number: u32, start: Start, first: &Record, before: Befor
             world.fired("tail_from_the_end");
         }
         _ => {
-            let starts_at = world.starts_at();
+            let starts_at = world.starts_at(place);
             // A node that lags may still have trimmed records.
             if offset > starts_at {
                 let what = format!("a tail of the whole log began at {offset}, and the log began at {starts_at}");

@@ -2,8 +2,9 @@
 //! any time.
 
 use super::*;
+use crate::checks::mirror::{Log, check};
 use crate::plan::{MirrorCrash, Mirroring};
-use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, News};
+use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, News, Standing};
 use seedlog_client::{Cluster, Fetch, Header, Start};
 use std::sync::Arc;
 
@@ -26,7 +27,6 @@ impl MirrorMachine {
         let options = MirrorOptions {
             skip_trimmed: plan.trims(),
             buffer_bytes_max: mirroring.buffer_bytes_max,
-            delivery_timeout: Duration::from_millis(mirroring.delivery_ms_max),
             look_every: Duration::from_millis(mirroring.look_every_ms),
             ..MirrorOptions::default()
         };
@@ -69,13 +69,12 @@ impl MirrorMachine {
                     if standing.lag() == 0 {
                         return true;
                     }
-                    if standing.position > position {
-                        (position, moved_ns) = (standing.position, now_ns());
+                    if copied(&standing) != position {
+                        (position, moved_ns) = (copied(&standing), now_ns());
                     }
                 }
                 if now_ns() - moved_ns > stall_max.as_nanos() as u64 {
-                    let what =
-                        format!("after heal, the mirror stays at offset {position} of the source for {stall_max:?}");
+                    let what = format!("after heal, the mirror stays at {position} copied records for {stall_max:?}");
                     here.world.complain("liveness", what);
                 }
                 madsim::time::sleep(Duration::from_millis(100)).await;
@@ -86,22 +85,26 @@ impl MirrorMachine {
         node.spawn(seen).await.expect("it is not killed any more")
     }
 
-    /// All current records of both logs.
-    pub async fn read_both(&self) -> (Vec<Record>, Vec<Record>) {
-        let here = self.here.clone();
+    /// Compares each partition with its copy, and tells the destination's world `there` about the copies.
+    pub async fn compare(&self, there: &World) {
+        let (here, there) = (self.here.clone(), there.clone());
         let node = Handle::current().get_node(self.id()).expect("it is up");
-        let reading = async move {
-            let (source, destination) = here.clusters();
-            (read_all(&source, &here.world).await, read_all(&destination, &here.world).await)
+        let comparing = async move {
+            join_all(here.world.living().into_iter().map(|place| here.compare(place, &there))).await;
         };
-        node.spawn(reading).await.expect("it is not killed any more")
+        node.spawn(comparing).await.expect("it is not killed any more");
     }
 
-    pub async fn source_id(&self) -> String {
-        let here = self.here.clone();
-        let node = Handle::current().get_node(self.id()).expect("it is up");
-        let asking = async move { here.mirror().standing().await.map(|standing| standing.source_id) };
-        node.spawn(asking).await.expect("it is not killed any more").unwrap_or_default()
+    /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `within` this
+    /// time.
+    pub async fn behind(&self, restored: &Plan, within: Duration) {
+        let (here, restored) = (self.here.clone(), restored.clone());
+        self.end();
+        let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
+        if madsim::time::timeout(within, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
+            self.here.world.complain("mirror", "a mirror neither copies a restored source nor stops");
+        }
+        Handle::current().kill(node.id());
     }
 
     pub fn end(&self) {
@@ -124,17 +127,100 @@ impl Here {
         let tell = |news| {
             world.event(format!("mirror: {news:?}"));
             match news {
-                News::Began(standing) if standing.position > 0 => world.fired("mirror_went_on"),
-                News::Began(_) => {}
+                News::Began(standing) if copied(&standing) > 0 => world.fired("mirror_went_on"),
+                News::Began(_) | News::SourceDeleted { .. } => {}
                 News::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
                 News::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
                 News::Trouble { .. } => world.fired("mirror_in_trouble"),
             }
         };
-        let Err(error) = self.mirror().run(tell).await else { return };
-        world.complain("mirror", format!("the mirror gave up: {error}"));
+        loop {
+            match self.mirror().run(tell).await {
+                Err(MirrorError::TopicReplaced { topic }) if self.source.deletes(&topic) => {
+                    self.delete_copy(&topic).await
+                }
+                ended => break world.complain("mirror", format!("the mirror gave up: {ended:?}")),
+            }
+            madsim::time::sleep(Duration::from_millis(50)).await;
+        }
         std::future::pending::<()>().await;
     }
+
+    /// The operator deletes the copy of a deleted topic, so that the mirror can copy the namesake.
+    async fn delete_copy(&self, topic: &str) {
+        self.world.fired("mirror_met_a_namesake");
+        let destination = cluster::find(MIRROR, &self.destination).topic(topic);
+        let Ok(copy) = destination.info().await else { return };
+        if self.world.living().iter().any(|place| copy.mirror_of.ends_with(&format!("/{}", place.topic_id))) {
+            return self.world.complain("mirror", format!("the mirror takes the source of {copy:?} for deleted"));
+        }
+        let deleted = destination.topic_id(copy.id).delete_topic().await.map(drop);
+        self.world.event(format!("mirror: the operator deletes the copy of {topic}: {deleted:?}"));
+    }
+
+    async fn compare(&self, place: Place, there: &World) {
+        let world = &self.world;
+        let described = |client: Client| async move { client.topic(place.topic).info().await };
+        let topic = Caller::new(&self.destination, MIRROR).insist(described).await;
+        let copy_place = Place { topic_id: topic.id, ..place };
+        let source = read_all(&cluster::find_at(MIRROR, &self.source, place), world).await;
+        let copy = read_all(&cluster::find_at(MIRROR, &self.destination, copy_place), world).await;
+        if let Err(what) = check(&source, &copy) {
+            world.complain("mirror", format!("in {place}, {what}"));
+        }
+        world.lock().count_in_the_end("mirrored", copy.records.len() as u64);
+
+        // The checks of the destination compare its nodes and its backup with this copy.
+        let first_offset = copy.next_offset - copy.records.len() as u64;
+        there.lock().history.created(place.topic, topic.id, topic.partitions.len() as u32);
+        there.lock().history[copy_place].trims_done = first_offset;
+        for records in copy.records.chunks(16) {
+            let values = records.iter().map(|record| record.value.to_vec()).collect();
+            let outcome = Outcome::Acked { first_offset: records[0].offset, at_ns: now_ns() };
+            there.calls(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
+        }
+        // The checks of the source also know the records that it has trimmed.
+        asker::note(world, MIRROR, place, copy.records);
+    }
+
+    async fn behind(&self, restored: &Plan) {
+        let world = &self.world;
+        let place = world.busy().expect("all topics exist in the end");
+        let source = cluster::find_at(MIRROR, restored, place);
+        let copy = cluster::find(MIRROR, &self.destination).topic(place.topic).partition(place.partition);
+        let before = read_all(&copy, world).await;
+        // The call with the last record may have been lost.
+        if read_all(&source, world).await.next_offset == before.next_offset {
+            return;
+        }
+        // The restored partitions end before their copies, at the same offsets, or after them.
+        let places = world.lock().history.places_of(place.topic_id);
+        for place in places {
+            for _ in 0..restored.seed % 4 {
+                let record = Record { value: "after the restore".into(), ..Record::default() };
+                let _ = source.partition(place.partition).produce(record).await;
+            }
+        }
+        let options = MirrorOptions { topics: vec![place.topic.to_owned()], ends_at_end: true, ..self.options.clone() };
+        let mirror = Mirror::new(cluster::find(MIRROR, restored), self.clusters().1, options);
+        let ended = loop {
+            match mirror.run(|_| {}).await {
+                Err(MirrorError::Call { .. }) => madsim::time::sleep(Duration::from_millis(100)).await,
+                ended => break ended,
+            }
+        };
+        let has_stopped = matches!(ended, Err(MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. }));
+        if has_stopped && read_all(&copy, world).await == before {
+            world.fired("mirror_refused_a_restored_source");
+        } else {
+            world.complain("mirror", format!("a mirror went on behind a restored source, and ended with {ended:?}"));
+        }
+    }
+}
+
+/// The sum of the offsets at which the copies end.
+fn copied(standing: &Standing) -> u64 {
+    standing.partitions.iter().map(|partition| partition.destination.end).sum()
 }
 
 /// Fills every field that a record may have.
@@ -149,7 +235,7 @@ pub fn whole(record: Record) -> Record {
     }
 }
 
-async fn read_all(cluster: &Cluster, world: &World) -> Vec<Record> {
+async fn read_all(cluster: &Cluster, world: &World) -> Log {
     let mut records: Vec<Record> = Vec::new();
     let mut at = 0;
     loop {
@@ -161,7 +247,7 @@ async fn read_all(cluster: &Cluster, world: &World) -> Vec<Record> {
             }
             Err(error) => match error.out_of_range() {
                 Some(valid) if at < valid.start => at = valid.start,
-                Some(_) => return records,
+                Some(valid) => return Log { records, next_offset: valid.end },
                 None => {
                     world.event(format!("mirror's reader: {error}"));
                     madsim::time::sleep(Duration::from_millis(100)).await;

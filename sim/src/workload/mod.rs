@@ -6,6 +6,7 @@ mod appender;
 mod asker;
 #[cfg(madsim)]
 mod backup;
+mod by_name;
 mod caller;
 mod cluster;
 mod consumer;
@@ -20,7 +21,11 @@ mod local;
 pub mod mirror;
 mod producer;
 mod reader;
+#[cfg(madsim)]
+pub mod restored;
+mod resumer;
 mod slow_tail;
+mod topics;
 mod upgrader;
 #[cfg(madsim)]
 mod window;
@@ -36,7 +41,8 @@ pub use window::fill_window;
 use crate::access::PolicyDisk;
 #[cfg(not(madsim))]
 use crate::chaos::address;
-use crate::history::{Call, Complaint, Outcome, Produce, Said};
+use crate::histories::{CallId, Existence, Place};
+use crate::history::{Call, Outcome, Produce, Said};
 #[cfg(madsim)]
 use crate::machine::address;
 use crate::plan::Plan;
@@ -44,6 +50,7 @@ use crate::world::{World, now_ns};
 #[cfg(madsim)]
 use backup::BackupMachine;
 use caller::Caller;
+use futures_util::future::join_all;
 #[cfg(madsim)]
 use madsim::{
     runtime::{Handle, NodeHandle},
@@ -52,7 +59,9 @@ use madsim::{
 use producer::{Maker, Producer, answered};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
-use seedlog_client::{ApiError, Client, Compression, Error, Fencing, Options, Outcome as Certainty, Record};
+use seedlog_client::{
+    ApiError, Client, Compression, Error, Fencing, Options, Outcome as Certainty, Record, TopicChange,
+};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -87,9 +96,11 @@ pub struct Clients {
     slow_tails: Vec<NodeHandle>,
     refused_writers: Vec<NodeHandle>,
     admin: NodeHandle,
+    by_name: NodeHandle,
+    copier: NodeHandle,
     #[cfg(madsim)]
     backups: Option<BackupMachine>,
-    intruders: [(u32, NodeHandle); 2],
+    intruders: [(u32, NodeHandle); 3],
     reader: NodeHandle,
 }
 
@@ -115,7 +126,11 @@ impl Working {
 }
 
 /// Complains if a server said that an offset is out of a range that contains the offset, or sent other records.
-fn sent_away(world: &World, client: u32, error: &Error) {
+fn sent_away(world: &World, client: u32, place: Place, error: &Error) {
+    is_gone(world, client, place, error);
+    if let Error::OtherHistory { .. } = error {
+        world.complain("one truth", format!("the tail of client {client} in {place} says: {error}"));
+    }
     if let Error::BadAnswer { what } = error {
         world.complain("in order", format!("client {client} got {what}"));
     }
@@ -137,6 +152,8 @@ const ASKERS: u32 = 400;
 const CLUSTER_PRODUCERS: u32 = 500;
 const CALLERS: u32 = 550;
 const RESUMERS: u32 = 560;
+const COPIER: u32 = 570;
+const BY_NAME: u32 = 580;
 const CLUSTER_CONSUMERS: u32 = 600;
 const LATE: u32 = 800;
 const SLOW_TAILS: u32 = 820;
@@ -148,6 +165,8 @@ const ADMIN: u32 = 900;
 pub const INTRUDER: u32 = 904;
 /// The client that may only read.
 pub const GUEST: u32 = 905;
+/// The client that may use only one topic.
+pub const TENANT: u32 = 906;
 const TRIMMER: u32 = 901;
 const ON_THE_SPOT: u32 = 902;
 const WINDOW: u32 = 903;
@@ -186,7 +205,9 @@ impl Clients {
             slow_tails: nodes("slow-tail", SLOW_TAILS, workload.slow_tails),
             refused_writers: nodes("refused-writer", REFUSED_WRITERS, workload.refused_writers),
             admin: node("admin", ADMIN),
-            intruders: [INTRUDER, GUEST].map(|client| (client, node("intruder", client))),
+            by_name: node("by-name", BY_NAME),
+            copier: node("copier", COPIER),
+            intruders: [INTRUDER, GUEST, TENANT].map(|client| (client, node("intruder", client))),
             reader: node("reader", READER),
             #[cfg(madsim)]
             backups: (workload.backup_ms_mean > 0).then(|| BackupMachine::build(plan, &node("backup", BACKUP))),
@@ -206,7 +227,11 @@ impl Clients {
             &self.slow_tails,
             &self.refused_writers,
         ]);
-        let all = all.chain([&self.late_tails]).flatten().chain([&self.admin]).map(NodeHandle::id);
+        let all = all
+            .chain([&self.late_tails])
+            .flatten()
+            .chain([&self.admin, &self.by_name, &self.copier])
+            .map(NodeHandle::id);
         all.chain(self.backups.iter().map(|machine| machine.id)).collect()
     }
 
@@ -214,46 +239,64 @@ impl Clients {
     pub fn start(&self, plan: &Plan, world: &World, policies: Vec<PolicyDisk>) -> Working {
         let mut working = Working { writing: Vec::new(), reading: Vec::new() };
         let Working { writing, reading } = &mut working;
-        let maker = |client| Maker::new(client, plan, world);
+        let post = |client, partition| topics::Post { client, partition, plan: plan.clone(), world: world.clone() };
+        let busy = |client| post(client, plan.busy());
+        let anywhere = |client| post(client, plan.partition_of(client));
+        // The first client of a kind works in the busy partition.
+        let spread = |client: u32| if client.is_multiple_of(10) { busy(client) } else { anywhere(client) };
         for (client, node) in (PRODUCERS..).zip(&self.producers) {
-            let producer = Producer::new(maker(client));
             // Every second producer uses a stream.
-            let task =
-                if client.is_multiple_of(2) { node.spawn(producer.unary()) } else { node.spawn(producer.pipelined()) };
-            writing.push(task);
+            writing.push(match client % 2 {
+                0 => node.spawn(spread(client).write(|maker| Producer::new(maker).unary())),
+                _ => node.spawn(spread(client).write(|maker| Producer::new(maker).pipelined())),
+            });
         }
         for (client, node) in (EXACTLY_ONCE..).zip(&self.exactly_once) {
-            writing.push(node.spawn(exactly_once::produce(maker(client))));
+            writing.push(node.spawn(spread(client).write(exactly_once::produce)));
         }
         for (client, node) in (APPENDERS..).zip(&self.appenders) {
-            writing.push(node.spawn(appender::append(maker(client))));
+            writing.push(node.spawn(busy(client).write(appender::append)));
         }
         for (client, node) in (FENCERS..).zip(&self.fencers) {
-            writing.push(node.spawn(fencer::fence(maker(client))));
+            writing.push(node.spawn(busy(client).write(fencer::fence)));
         }
         for (client, node) in (ASKERS..).zip(&self.askers) {
-            reading.push(node.spawn(asker::ask(client, plan.clone(), world.clone())));
+            reading.push(node.spawn(spread(client).read(asker::ask)));
         }
         for (client, node) in (CONSUMERS..).zip(&self.consumers) {
-            reading.push(node.spawn(consumer::follow(client, plan.clone(), world.clone())));
+            reading.push(node.spawn(spread(client).read(consumer::follow)));
         }
         for (client, node) in (CLUSTER_PRODUCERS..).zip(&self.cluster_producers) {
             // Every second producer has many records in flight.
-            let task = if client.is_multiple_of(2) {
-                node.spawn(cluster::produce(maker(client)))
-            } else {
-                node.spawn(cluster::pipeline(maker(client)))
-            };
-            writing.push(task);
+            writing.push(match client % 2 {
+                0 => node.spawn(anywhere(client).write(cluster::produce)),
+                _ => node.spawn(busy(client).write(cluster::pipeline)),
+            });
         }
         for (client, node) in (CALLERS..).zip(&self.callers) {
-            writing.push(node.spawn(cluster::callers(maker(client))));
+            writing.push(node.spawn(busy(client).write(cluster::callers)));
         }
         for (client, node) in (RESUMERS..).zip(&self.resumers) {
-            writing.push(node.spawn(cluster::resume(maker(client))));
+            writing.push(node.spawn(anywhere(client).write(resumer::resume)));
         }
         for (client, node) in (CLUSTER_CONSUMERS..).zip(&self.cluster_consumers) {
-            reading.push(node.spawn(cluster::follow(client, plan.clone(), world.clone())));
+            // Every second consumer follows all partitions of its topic.
+            reading.push(match client % 2 {
+                0 => node.spawn(spread(client).read(cluster::follow)),
+                _ => node.spawn(spread(client).read(|maker| cluster::follow_topic(maker, |_| {}))),
+            });
+        }
+        for (topic, partitions) in plan.topics() {
+            writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
+            writing.push(self.admin.spawn(post(ADMIN, (topic, 0)).write(admin::retention)));
+        }
+        if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
+            writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));
+            if plan.topics.copier {
+                let (read, write) = resumer::copier(post(COPIER, (other, 0)), busy(COPIER));
+                reading.push(self.copier.spawn(read));
+                writing.push(self.copier.spawn(write));
+            }
         }
         #[cfg(not(madsim))]
         drop(policies);
@@ -262,47 +305,60 @@ impl Clients {
             reading.push(node.spawn(intruder::intrude(*client, plan.clone(), world.clone(), policies.clone())));
         }
         for (client, node) in (SLOW_TAILS..).zip(&self.slow_tails) {
-            writing.push(node.spawn(slow_tail::fall_behind(maker(client))));
+            writing.push(node.spawn(busy(client).write(slow_tail::fall_behind)));
         }
         for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
-            writing.push(node.spawn(appender::be_refused(maker(client))));
+            writing.push(node.spawn(busy(client).write(appender::be_refused)));
         }
         for (client, node) in (LATE..).zip(&self.late_tails) {
-            reading.push(node.spawn(late::begin(client, plan.clone(), world.clone())));
+            reading.push(node.spawn(spread(client).read(late::begin)));
         }
         #[cfg(madsim)]
         if let Some(machine) = self.backups.clone() {
             writing.push(tokio::spawn(machine.work(plan.clone(), world.clone())));
         }
         writing.push(self.admin.spawn(admin::trims(plan.clone(), world.clone())));
-        writing.push(self.admin.spawn(admin::retention(plan.clone(), world.clone())));
         writing.push(self.admin.spawn(upgrader::raise(plan.clone(), world.clone())));
         working
     }
 
-    /// Produces a single record, so that no other call's sync can help it. A reader waits at the end of the log
-    /// meanwhile; returns whether the record woke it.
-    pub async fn produce_alone(&self, plan: &Plan, world: &World) -> bool {
-        let waiting = self.admin.spawn(reader::wait_at_the_end(Caller::new(plan, ADMIN), world.clone()));
-        // The reader must be waiting before the record arrives.
-        madsim::time::sleep(Duration::from_millis(300)).await;
-        let call = world.lock().history.produces.len();
-        let value = format!("alone in call {call} at site {}", plan.site).into_bytes();
-        let noted = Produce { client: READER, values: vec![value.clone()], called_ns: now_ns(), ..Produce::default() };
-        let call = world.calls(noted);
-        let record = Record { value: value.into(), ..Default::default() };
-        let mut caller = Caller::new(plan, READER);
-        let producing = self.reader.spawn(async move { caller.client().produce(vec![record]).await });
-        let answer = producing.await.expect("the reader does not panic");
-        answered(world, READER, call, &answer);
-        waiting.await.expect("a client does not panic")
+    /// Produces a record in each partition but the busy one.
+    pub async fn produce_elsewhere(&self, plan: &Plan, world: &World) {
+        let others = plan.partitions().into_iter().filter(|partition| *partition != plan.busy());
+        let places = others.filter_map(|partition| world.lock().history.find(partition));
+        join_all(places.map(|place| self.produce_one(plan, world, place))).await;
     }
 
-    /// Removes the fence and the retention, so that every client can produce and nothing more is trimmed.
+    /// Produces a single record, so that no other call's sync can help it. A reader waits at the end of the partition
+    /// meanwhile. Returns the outcome, and whether the record woke the reader.
+    pub async fn produce_alone(&self, plan: &Plan, world: &World) -> (Outcome, bool) {
+        let place = world.busy().expect("all topics exist in the end");
+        let waiting = self.admin.spawn(reader::wait_at_the_end(Caller::new(plan, ADMIN).at(place), world.clone()));
+        // The reader must be waiting before the record arrives.
+        madsim::time::sleep(Duration::from_millis(300)).await;
+        (self.produce_one(plan, world, place).await, waiting.await.expect("a client does not panic"))
+    }
+
+    async fn produce_one(&self, plan: &Plan, world: &World, place: Place) -> Outcome {
+        let (call, record) = producer::single(world, place, 0, Produce { client: READER, ..Produce::default() });
+        let mut caller = Caller::new(plan, READER).at(place);
+        let producing = self.reader.spawn(async move { caller.client().produce(vec![record]).await });
+        answered(world, READER, call, &producing.await.expect("the reader does not panic"));
+        world.lock().history[call].outcome.clone()
+    }
+
+    /// Removes all fences and retentions, so that every client can produce and nothing more is trimmed.
     pub async fn free_the_log(&self, plan: &Plan, world: &World) {
-        let caller = || Caller::new(plan, READER);
-        self.reader.spawn(fencer::unfence(caller(), world.clone())).await.expect("a client does not panic");
-        self.reader.spawn(admin::keep_everything(caller())).await.expect("a client does not panic");
+        let free = |place| {
+            let (mut caller, world) = (Caller::new(plan, READER).at(place), world.clone());
+            self.reader.spawn(async move {
+                fencer::unfence(&mut caller, &world, place).await;
+                admin::keep_everything(caller).await;
+            })
+        };
+        for freed in join_all(world.living().into_iter().filter(|place| place.partition == 0).map(free)).await {
+            freed.expect("a client does not panic");
+        }
     }
 
     /// After an upgrade to the next version, its feature level can be used.
@@ -316,8 +372,14 @@ impl Clients {
     /// Reads the log again from the node with the flipped bit, and compares. The read may fail if the node has no
     /// peers, but it must not return anything else.
     pub async fn read_damaged(&self, plan: &Plan, world: &World, node: u32) {
-        let reading = reader::read_damaged(Caller::of(plan, node), world.clone(), node, plan.nodes > 1);
+        let reading = reader::read_damaged(plan.clone(), world.clone(), node);
         self.reader.spawn(reading).await.expect("the reader does not panic");
+    }
+
+    /// Starts a new cluster from a backup, if this run has backups.
+    #[cfg(madsim)]
+    pub async fn restore_cluster(&self, plan: &Plan, world: &World) -> Option<restored::RestoredCluster> {
+        restored::start(self.backups.as_ref().filter(|_| plan.site == 0)?, plan, world).await
     }
 
     /// Restores the last backup, if this run has any.
@@ -328,24 +390,41 @@ impl Clients {
         }
     }
 
-    /// Reads the whole log over the network, until one attempt reaches its end.
+    /// Reads each partition over the network, until one attempt reaches its end.
     pub async fn read_all(&self, plan: &Plan, world: &World) {
-        let reading = reader::read_all(Caller::new(plan, READER), world.clone());
+        let reading = reader::read_all(plan.clone(), world.clone());
         self.reader.spawn(reading).await.expect("the reader does not panic");
     }
 }
 
-/// The end of the log, if the log refused a producer because it may have forgotten it. Such a client begins anew with
-/// another id, whose records the log cannot have.
-fn forgotten(world: &World, error: &Error) -> Option<u64> {
+/// What the server said at the last try.
+fn refusal(error: &Error) -> Option<&ApiError> {
     match error {
-        Error::Server(ApiError::ProducerForgotten { log_end, .. }) => {
-            world.fired("producer_forgotten");
-            Some(*log_end)
-        }
-        Error::Unsettled { last, .. } => forgotten(world, last),
+        Error::Server(refusal) => Some(refusal),
+        Error::Unsettled { last } => refusal(last),
         _ => None,
     }
+}
+
+/// Whether the log has forgotten the producer. Such a client begins anew with another id.
+fn is_forgotten(world: &World, error: &Error) -> bool {
+    let Some(ApiError::ProducerForgotten { .. }) = refusal(error) else { return false };
+    world.fired("producer_forgotten");
+    if !world.lock().forgets_producers {
+        world.complain("exactly once", format!("the log has room for all producers, and says: {error}"));
+    }
+    true
+}
+
+/// Whether the error says that the partition does not exist. Notes such an answer.
+fn is_gone(world: &World, client: u32, place: Place, error: &Error) -> bool {
+    use ApiError::{TopicDeleted, UnknownPartition, UnknownTopic};
+    let Some(TopicDeleted { .. } | UnknownTopic { .. } | UnknownPartition { .. }) = refusal(error) else {
+        return false;
+    };
+    let answer = Existence { client, topic_id: place.topic_id, exists: false, called_ns: 0, returned_ns: now_ns() };
+    world.lock().history.existences.push(answer);
+    true
 }
 
 fn pause(mean_ms: u64, rng: &mut ChaCha12Rng) -> Duration {
@@ -374,9 +453,17 @@ fn client_with(site: u32, node: u32, options: Options) -> Client {
 }
 
 /// Notes the answer to a call.
-fn said(world: &World, client: u32, called_ns: u64, said: Said) {
+fn said(world: &World, client: u32, place: Place, called_ns: u64, said: Said) {
     let mut world = world.lock();
     let returned_ns = now_ns();
-    world.trace.event(returned_ns, format!("client {client} is told {said:?}"));
-    world.history.calls.push(Call { client, called_ns, returned_ns, said });
+    world.trace.event(returned_ns, format!("client {client} is told {said:?} of {place}"));
+    world.history[place].calls.push(Call { client, called_ns, returned_ns, said });
+}
+
+/// Binds a client to a partition, and to the id of its topic. Calls to `default` name nothing, as those of the book.
+fn bound(client: Client, place: Place) -> Client {
+    match place {
+        Place::DEFAULT => client,
+        Place { topic, topic_id, partition } => client.topic(topic).topic_id(topic_id).partition(partition),
+    }
 }

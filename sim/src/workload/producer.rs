@@ -7,6 +7,8 @@ use tokio::sync::mpsc;
 /// Makes records with unique values, and notes them as tried.
 pub struct Maker {
     pub client: u32,
+    /// The partition of the next call.
+    pub place: Place,
     pub rng: ChaCha12Rng,
     pub plan: Plan,
     pub world: World,
@@ -14,19 +16,39 @@ pub struct Maker {
 }
 
 impl Maker {
-    pub fn new(client: u32, plan: &Plan, world: &World) -> Maker {
-        let rng = keyed(plan.seed, &["producer".into(), u64::from(client).into()]);
-        Maker { client, rng, plan: plan.clone(), world: world.clone(), made: 0 }
+    pub fn new(client: u32, place: Place, plan: &Plan, world: &World) -> Maker {
+        let rng = keyed(plan.seed, &["producer".into(), u64::from(client).into(), u64::from(place.topic_id).into()]);
+        Maker { client, place, rng, plan: plan.clone(), world: world.clone(), made: 0 }
+    }
+
+    pub fn caller(&self) -> Caller {
+        Caller::new(&self.plan, self.client).at(self.place)
+    }
+
+    /// Whether the client stops its work in this topic.
+    pub fn is_over(&self) -> bool {
+        self.world.stopping() || is_long_deleted(&self.world, self.place)
+    }
+
+    /// The number of partitions of the client's topic.
+    pub fn partitions(&self) -> u32 {
+        self.world.lock().history.topics[&self.place.topic_id].partitions
+    }
+
+    /// Chooses any partition of the topic for the next call, and returns its number.
+    pub fn move_on(&mut self) -> u32 {
+        self.place.partition = self.rng.random_range(0..self.partitions());
+        self.place.partition
     }
 
     /// Makes the records of one call, and notes the call. `noted` has its other fields.
-    pub fn call(&mut self, noted: Produce) -> (usize, Vec<Record>) {
+    pub fn call(&mut self, noted: Produce) -> (CallId, Vec<Record>) {
         let count = self.rng.random_range(1..=self.plan.workload.batch_records_max);
         self.call_with(count, noted)
     }
 
     /// The same with `count` records.
-    pub fn call_with(&mut self, count: u32, noted: Produce) -> (usize, Vec<Record>) {
+    pub fn call_with(&mut self, count: u32, noted: Produce) -> (CallId, Vec<Record>) {
         let workload = &self.plan.workload;
         let mut values = Vec::new();
         for _ in 0..count {
@@ -46,15 +68,15 @@ impl Maker {
         let records = values.iter().map(record).collect();
         let called_ns = now_ns();
         self.world.event(format!("producer {} calls with {count} records, {} so far", self.client, self.made));
-        (self.world.calls(Produce { client: self.client, values, called_ns, ..noted }), records)
+        (self.world.calls(self.place, Produce { client: self.client, values, called_ns, ..noted }), records)
     }
 
     /// The unique beginning of the next value.
     fn name(&self) -> String {
-        let Maker { client, made, .. } = self;
+        let Maker { client, made, place: Place { topic_id, .. }, .. } = self;
         match self.plan.site {
-            0 => format!("{client}.{made}:"),
-            site => format!("{client}.{made} of site {site}:"),
+            0 => format!("{client}.{topic_id}.{made}:"),
+            site => format!("{client}.{topic_id}.{made} of site {site}:"),
         }
     }
 
@@ -65,6 +87,20 @@ impl Maker {
     pub async fn back_off(&mut self) {
         madsim::time::sleep(backoff(&mut self.rng)).await;
     }
+}
+
+/// Clients go on for a while after a deletion, so that their calls meet the topic's namesake.
+pub fn is_long_deleted(world: &World, place: Place) -> bool {
+    world.lock().history.deleted_ns(place.topic_id).is_some_and(|at_ns| now_ns() > at_ns + 400_000_000)
+}
+
+/// Notes a call with one record of at least `bytes` bytes, for a client without a [`Maker`].
+pub fn single(world: &World, place: Place, bytes: usize, noted: Produce) -> (CallId, Record) {
+    let number = world.lock().history[place].produces.len();
+    let mut value = format!("{}.{number} to {place}:", noted.client).into_bytes();
+    value.resize(value.len().max(bytes), b'.');
+    let call = world.calls(place, Produce { values: vec![value.clone()], called_ns: now_ns(), ..noted });
+    (call, Record { value: value.into(), ..Record::default() })
 }
 
 pub struct Producer {
@@ -78,8 +114,8 @@ impl Producer {
 
     pub async fn unary(self) {
         let Producer { mut maker } = self;
-        let mut caller = Caller::new(&maker.plan, maker.client);
-        while !maker.world.stopping() {
+        let mut caller = maker.caller();
+        while !maker.is_over() {
             maker.pause().await;
             let (call, records) = maker.call(Produce::default());
             let client = caller.client().clone();
@@ -98,8 +134,8 @@ impl Producer {
 
     pub async fn pipelined(self) {
         let Producer { mut maker } = self;
-        let mut caller = Caller::new(&maker.plan, maker.client);
-        while !maker.world.stopping() {
+        let mut caller = maker.caller();
+        while !maker.is_over() {
             maker.back_off().await;
             let opened = caller.fresh().produce_stream().await;
             let Ok((mut requests, mut answers)) = opened else {
@@ -119,7 +155,7 @@ impl Producer {
                 }
             });
             let mut calls_now = 0u32;
-            while !maker.world.stopping() && !answering.is_finished() {
+            while !maker.is_over() && !answering.is_finished() {
                 let (call, records) = maker.call(Produce::default());
                 // The receiver is gone only if the stream is.
                 let sent = called.send(call).is_ok() && requests.send(records).await.is_ok();
@@ -141,25 +177,44 @@ impl Producer {
     }
 }
 
-pub fn answered(world: &World, client: u32, call: usize, answer: &Result<seedlog_client::Produced, Error>) {
+pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlog_client::Produced, Error>) {
     let outcome = match answer {
         Ok(produced) => Outcome::Acked { first_offset: produced.first_offset, at_ns: now_ns() },
         Err(error) if error.outcome() == Certainty::NotWritten => Outcome::Refused,
         Err(_) => Outcome::Unknown,
     };
-    let mut world = world.lock();
-    let at_ns = now_ns();
-    world.trace.event(at_ns, format!("producer {client} call {call}: {answer:?}"));
-    if let Ok(produced) = answer
-        && produced.count as usize != world.history.produces[call].values.len()
-    {
-        let what = format!("call {call} of client {client} was acked with a count of {}", produced.count);
-        world.history.complaints.push(Complaint { check: "one truth", what, at_ns });
-    }
+    world.lock().trace.event(now_ns(), format!("producer {client} call {call}: {answer:?}"));
+    let (place, count) = (call.place, world.lock().history[call].values.len());
     match answer {
-        Err(Error::Server(ApiError::DiskFull { .. })) => world.count("refused_without_room"),
-        Err(Error::Server(ApiError::Fenced { .. })) => world.count("fenced"),
+        Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {
+            world.complain("topics", format!("call {call} of client {client} went elsewhere: {produced:?}"));
+        }
+        Ok(produced) if produced.count as usize != count => {
+            let what = format!("call {call} of client {client} was acked with a count of {}", produced.count);
+            world.complain("one truth", what);
+        }
+        Err(Error::Server(ApiError::DiskFull { .. })) => world.fired("refused_without_room"),
+        Err(Error::Server(ApiError::Fenced { .. })) => world.fired("fenced"),
+        Err(Error::Server(refused @ ApiError::PermissionDenied { .. })) => {
+            world.complain("access", format!("client {client} may make call {call}, and was told: {refused}"));
+        }
+        Err(error) if is_gone(world, client, place, error) => {
+            let mut world = world.lock();
+            world.count("refused_by_a_deleted_topic");
+            let began_before = Some(world.history[call].called_ns) < world.history.topics[&place.topic_id].deleting_ns;
+            if began_before && world.history.find((place.topic, place.partition)).is_some() {
+                world.count("produce_outlived_its_topic");
+            }
+        }
         _ => {}
     }
-    world.history.produces[call].outcome = outcome;
+    let earlier = world.lock().history[call].outcome.clone();
+    match (earlier, answer) {
+        (Outcome::Acked { first_offset, .. }, Ok(again)) if again.first_offset != first_offset => {
+            let what = format!("call {call} of client {client} was acked at {first_offset}, and again: {again:?}");
+            world.complain("exactly once", what);
+        }
+        (Outcome::Acked { .. }, _) => {}
+        _ => world.lock().history[call].outcome = outcome,
+    }
 }

@@ -18,38 +18,62 @@ pub async fn wait_at_the_end(mut caller: Caller, world: World) -> bool {
     answer.is_ok()
 }
 
-pub async fn read_all(mut caller: Caller, world: World) {
-    let mut rng = keyed(0, &["reader".into()]);
-    let (first, next) = loop {
-        match caller.client().describe().await {
-            Ok(described) => break (described.first_offset, described.next_offset),
-            Err(error) => again(&world, &mut rng, &mut caller, error).await,
+/// Reads and notes these offsets, up to the end of the partition or the first failure.
+pub async fn read_some(client: Client, world: World, number: u32, place: Place, mut offsets: std::ops::Range<u64>) {
+    while !offsets.is_empty() {
+        let start = Start::Offset(offsets.start);
+        match client.fetch(Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }).await {
+            Ok(records) => offsets.start += asker::note(&world, number, place, records).len() as u64,
+            // A trim may have removed the records.
+            Err(error) => match error.out_of_range() {
+                Some(range) if offsets.start < range.start => offsets.start = range.start,
+                _ => return,
+            },
         }
-    };
+    }
+}
+
+pub async fn read_all(plan: Plan, world: World) {
+    let topics = Caller::new(&plan, READER).insist(|client| async move { client.list_topics().await }).await.topics;
+    let list = topics.iter().map(|topic| (topic.name.clone(), topic.id, topic.partitions.len()));
+    world.lock().history.lists.push((format!("client {READER}"), list.collect()));
+    // The check "topics" complains about a partition that is not in the list.
+    let listed = world.living().into_iter().filter_map(|place| {
+        let listed =
+            topics.iter().find(|topic| topic.id == place.topic_id)?.partitions.get(place.partition as usize)?;
+        Some(read_partition(&plan, world.clone(), place, (listed.first_offset, listed.next_offset)))
+    });
+    join_all(listed.collect::<Vec<_>>()).await;
+}
+
+async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): (u64, u64)) {
+    let (mut caller, mut rng) = (Caller::new(plan, READER).at(place), keyed(0, &["reader".into()]));
     let (first, last) = read(&mut caller, &world, &mut rng, (first, next)).await;
     let last = last.into_iter().map(|(record, at_ns)| {
         let Record { offset, value, append_time_ms, .. } = record;
         Seen { client: READER, offset, value: value.to_vec(), append_time_ms, at_ns }
     });
     let mut world = world.lock();
-    world.trace.event(now_ns(), format!("reader: read the whole log, offsets {first}..{next}"));
-    world.history.complete = true;
-    world.history.last_range = (first, next);
-    world.history.last = last.collect();
+    world.trace.event(now_ns(), format!("reader: read all of {place}, offsets {first}..{next}"));
+    world.history[place].complete = true;
+    world.history[place].last_range = (first, next);
+    world.history[place].last = last.collect();
 }
 
 /// Reads the copy of the log that real node `number` has. A node answers reads from its own copy.
 #[cfg(not(madsim))]
 pub async fn read_copy(plan: &Plan, world: &World, number: u32) {
-    let range = world.lock().history.last_range;
-    let mut rng = keyed(0, &["copy".into(), u64::from(number).into()]);
-    let (first_offset, records) = read(&mut Caller::of(plan, number), world, &mut rng, range).await;
-    let copied = records.into_iter().map(|(record, _)| {
-        let Record { offset, term, append_time_ms, value, .. } = record;
-        Copied { offset, term, append_time_ms, value: value.to_vec() }
-    });
-    let replica = Replica { owner: format!("node {number}"), first_offset, records: copied.collect() };
-    world.lock().history.replicas.push(replica);
+    for place in world.living() {
+        let range = world.lock().history[place].last_range;
+        let mut rng = keyed(0, &["copy".into(), u64::from(number).into()]);
+        let (first_offset, records) = read(&mut Caller::of(plan, number).at(place), world, &mut rng, range).await;
+        let copied = records.into_iter().map(|(record, _)| {
+            let Record { offset, term, append_time_ms, value, .. } = record;
+            Copied { offset, term, append_time_ms, value: value.to_vec() }
+        });
+        let replica = Replica { owner: format!("node {number}"), first_offset, records: copied.collect() };
+        world.lock().history[place].replicas.push(replica);
+    }
 }
 
 /// Reads these offsets. Returns the first that is not trimmed, and the records with the times of their answers.
@@ -85,9 +109,14 @@ async fn again(world: &World, rng: &mut ChaCha12Rng, caller: &mut Caller, error:
     madsim::time::sleep(backoff(rng)).await;
 }
 
+pub async fn read_damaged(plan: Plan, world: World, node: u32) {
+    let read = |place| read_again(Caller::of(&plan, node).at(place), world.clone(), place, node, plan.nodes > 1);
+    join_all(world.living().into_iter().map(read)).await;
+}
+
 /// `others`: whether the node has peers with the damaged entries.
-pub async fn read_damaged(mut caller: Caller, world: World, node: u32, others: bool) {
-    let expected = world.lock().history.last.clone();
+async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, others: bool) {
+    let expected = world.lock().history[place].last.clone();
     let (mut at, mut refusals) = (0, 0);
     while at < expected.len() && refusals < 5 {
         let start = Start::Offset(expected[at].offset);

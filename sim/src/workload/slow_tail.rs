@@ -10,12 +10,12 @@ const BATCH_RECORDS: u32 = 260;
 
 pub async fn fall_behind(mut maker: Maker) {
     let (world, number) = (maker.world.clone(), maker.client);
-    let mut caller = Caller::new(&maker.plan, number);
+    let mut caller = maker.caller();
     maker.plan.workload.record_bytes_max = 0;
     madsim::time::sleep(pause(maker.plan.trouble_ms / 4, &mut maker.rng)).await;
     let mut written = Vec::new();
     for _ in 0..2 * BATCHES {
-        if world.stopping() || written.len() == BATCHES {
+        if maker.is_over() || written.len() == BATCHES {
             break;
         }
         let (call, records) = maker.call_with(BATCH_RECORDS, Produce::default());
@@ -31,7 +31,7 @@ pub async fn fall_behind(mut maker: Maker) {
     }
     let (Some(mut next), Some(last)) = (written.first().copied(), written.last()) else { return };
     let end = last + u64::from(BATCH_RECORDS);
-    while next < end && !world.stopping() {
+    while next < end && !maker.is_over() {
         let count = maker.rng.random_range(600..1_200).min(end - next);
         next = read(&mut maker, next, count).await;
         maker.back_off().await;
@@ -43,13 +43,15 @@ pub async fn fall_behind(mut maker: Maker) {
 
 /// Reads up to `count` records from any node, and returns the next offset.
 async fn read(maker: &mut Maker, from: u64, count: u64) -> u64 {
-    let Maker { client, rng, plan, world, .. } = maker;
+    let Maker { client, place, rng, plan, world, .. } = maker;
     // With 0, each message has one record, as for the clients of the book. The client library never asks for that.
     let (node, max_records) = (rng.random_range(1..=plan.nodes), [0, 1, 4_096][rng.random_range(0..3)]);
     let (mut read, mut next) = (Vec::new(), from);
     let reading = async {
         let mut log = LogClient::new(seedlog_runtime::rpc::channel(&address(plan.site, node)).expect("an address"));
-        let request = ConsumeRequest { offset: from, max_records, ..ConsumeRequest::default() };
+        let (topic, topic_id, partition) = (place.topic.to_owned(), Some(place.topic_id), Some(place.partition));
+        let request =
+            ConsumeRequest { topic, topic_id, partition, offset: from, max_records, ..ConsumeRequest::default() };
         let mut tail = log.consume_stream(request).await?.into_inner();
         while next < from + count
             && let Some(answer) = tail.message().await?
@@ -67,6 +69,6 @@ async fn read(maker: &mut Maker, from: u64, count: u64) -> u64 {
     if let Some(first) = read.first().filter(|first| first.offset != from) {
         world.complain("in order", format!("client {client} resumed at offset {from}, and got {}", first.offset));
     }
-    asker::note(world, *client, read);
+    asker::note(world, *client, *place, read);
     next
 }

@@ -70,17 +70,21 @@ async fn fields_without_meaning_are_refused_by_name() {
             Code::InvalidArgument,
             "both record and records",
         ),
-        (ProduceRequest { record: record(), log: "orders".into(), ..Default::default() }, Code::NotFound, "orders"),
-        (ProduceRequest { record: record(), group: 1, ..Default::default() }, Code::Unimplemented, "group"),
+        (ProduceRequest { record: record(), topic: "a b".into(), ..Default::default() }, Code::InvalidArgument, "a b"),
+        (
+            ProduceRequest { record: record(), partition: Some(7), ..Default::default() },
+            Code::NotFound,
+            "no partition 7",
+        ),
         (
             ProduceRequest { record: record(), sequence: 1, ..Default::default() },
             Code::InvalidArgument,
             "sequence is set without producer_id",
         ),
         (
-            ProduceRequest { record: record(), producer_id: "p".repeat(129), ..Default::default() },
+            ProduceRequest { record: record(), topic: "p".repeat(250), ..Default::default() },
             Code::InvalidArgument,
-            "129 bytes, the limit is 128",
+            "250 bytes, expected 1 to 249",
         ),
     ];
     for (request, code, wanted) in produces {
@@ -91,7 +95,7 @@ async fn fields_without_meaning_are_refused_by_name() {
     let consumes = [
         (ConsumeRequest { start: 99, ..Default::default() }, Code::InvalidArgument, "99"),
         (ConsumeRequest { max_bytes: 1, ..Default::default() }, Code::InvalidArgument, "max_records"),
-        (ConsumeRequest { group: 7, ..Default::default() }, Code::Unimplemented, "group"),
+        (ConsumeRequest { partition: Some(7), ..Default::default() }, Code::NotFound, "no partition 7"),
     ];
     for (request, code, wanted) in consumes {
         let refused = client.consume(request).await.unwrap_err();

@@ -90,7 +90,7 @@ async fn the_books_scenario_nodes_join_replicate_and_one_leaves() {
         let consumed = client!(agent).consume(at(1, 0)).await.unwrap().into_inner();
         assert_eq!(consumed.record.unwrap().value, "bar");
     }
-    assert_eq!(second.node().partition().range(), (0, 1));
+    assert_eq!(second.node().default_partition().range(), (0, 1));
     first.shutdown().await;
     third.shutdown().await;
 }

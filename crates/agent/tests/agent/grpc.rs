@@ -6,8 +6,7 @@ use seedlog_agent::{Agent, Config};
 use seedlog_api::ApiError;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    ConsumeRequest, ConsumeResponse, GetServersRequest, Header, Origin, ProduceRequest, ProduceResponse, Record, Role,
-    Start,
+    ConsumeRequest, ConsumeResponse, GetServersRequest, Header, ProduceRequest, ProduceResponse, Record, Role, Start,
 };
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
@@ -76,9 +75,9 @@ async fn a_record_comes_back_whole_with_its_place() {
         headers: vec![Header { name: "trace".into(), value: "7".into() }],
         timestamp_ms: Some(-1),
         r#type: 4,
-        origins: vec![Origin { cluster_id: "c0ffee".repeat(5) + "c0", offset: 7, append_time_ms: 3 }],
         // Set by the server, so it is ignored here.
         offset: 99,
+        partition: 99,
         term: 99,
         append_time_ms: 99,
     };
@@ -88,7 +87,7 @@ async fn a_record_comes_back_whole_with_its_place() {
 
     let read = client.consume(at(0)).await.unwrap().into_inner().record.unwrap();
     assert!(read.append_time_ms > 99 && (1..99).contains(&read.term), "{read:?}");
-    assert_eq!(read, Record { offset: 0, term: read.term, append_time_ms: read.append_time_ms, ..sent });
+    assert_eq!(read, Record { offset: 0, partition: 0, term: read.term, append_time_ms: read.append_time_ms, ..sent });
     agent.shutdown().await;
 }
 
@@ -244,7 +243,7 @@ async fn a_tail_that_cannot_start_says_so_at_once() {
     let agent = start(&Arc::new(SimDisk::new(1))).await;
     let mut client = client!(agent);
     let nowhere = ConsumeRequest { start: 99, ..ConsumeRequest::default() };
-    let named = ConsumeRequest { log: "orders".into(), ..ConsumeRequest::default() };
+    let named = ConsumeRequest { topic: "orders".into(), ..ConsumeRequest::default() };
     for (request, code) in [(nowhere, Code::InvalidArgument), (named, Code::NotFound)] {
         let answers = client.consume_stream(request).await;
         let status = match answers {
@@ -267,7 +266,7 @@ async fn the_servers_are_this_one_which_leads() {
     assert_eq!(server.cluster_id, format!("{:032x}", agent.identity().cluster_id));
     assert_eq!(server.rpc_addr, agent.rpc_addr().to_string());
     assert!(server.is_leader && server.role() == Role::Leader && server.term > 0, "{server:?}");
-    assert_eq!((server.first_offset, server.next_offset), (0, 2));
+    assert_eq!((server.kept_records, server.appended_records), (2, 2));
     agent.shutdown().await;
 }
 
@@ -280,7 +279,7 @@ async fn the_servers_are_listed_with_all_that_was_acked_from_the_first_moment_af
         let mut client = client!(agent);
         let servers = client.get_servers(GetServersRequest {}).await.unwrap().into_inner().servers;
         let [server] = &servers[..] else { panic!("one server, not {servers:?}") };
-        assert_eq!((server.is_leader, server.next_offset), (true, round * 100), "{server:?}");
+        assert_eq!((server.is_leader, server.appended_records), (true, round * 100), "{server:?}");
         client.produce(batch((0..100).map(|number| number.to_string()))).await.unwrap();
         agent.shutdown().await;
     }

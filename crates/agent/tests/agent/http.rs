@@ -45,7 +45,7 @@ async fn a_failed_disk_is_said_to_health_checks_and_to_writers() {
     let agent = start(&disk).await;
     assert!(ask(&agent, "GET /livez", "").starts_with("HTTP/1.1 200"));
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
-    let failed = ask(&agent, "POST /v1/records", RECORD);
+    let failed = ask(&agent, "POST /v1/topics/default/records", RECORD);
     assert!(failed.starts_with("HTTP/1.1 503") && failed.contains("\"reason\":\"OUTCOME_UNKNOWN\""), "{failed}");
     assert!(!failed.contains("retry-after"), "it may have been written: {failed}");
     clock::timeout(SOON, agent.stopped()).await.expect("it stops by itself");
@@ -58,7 +58,7 @@ async fn a_failed_disk_is_said_to_health_checks_and_to_writers() {
         ready.starts_with("HTTP/1.1 503") && ready.contains("\"reasons\":[\"NODE_FAILED\",\"NO_LEADER\"]"),
         "{ready}"
     );
-    let refused = ask(&agent, "POST /v1/records", RECORD);
+    let refused = ask(&agent, "POST /v1/topics/default/records", RECORD);
     assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("retry-after: 1"), "{refused}");
     agent.shutdown().await;
 }
@@ -70,7 +70,7 @@ async fn a_full_disk_is_no_reason_to_restart_or_to_look_elsewhere() {
     disk.set_space_bytes(Some(disk.used_bytes() + 1000));
     // The node keeps using its last measurement of free space for a moment.
     let refused = loop {
-        let answer = ask(&agent, "POST /v1/records", RECORD);
+        let answer = ask(&agent, "POST /v1/topics/default/records", RECORD);
         if !answer.starts_with("HTTP/1.1 200") {
             break answer;
         }

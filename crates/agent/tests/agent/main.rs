@@ -8,4 +8,5 @@ mod http;
 mod new_cluster;
 mod promises;
 mod start;
+mod topics;
 mod waiting;

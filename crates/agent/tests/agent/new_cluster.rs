@@ -26,31 +26,32 @@ async fn start(config: Config, disk: &Arc<SimDisk>) -> Agent {
     clock::timeout(SOON, Agent::start(config, disk.clone())).await.expect("it starts soon").expect("it starts")
 }
 
-/// Appends the record `value` as the producer `p`. Returns its offset, and whether the log already had it.
-async fn produce(agent: &Agent, sequence: u64, value: &'static str) -> (u64, bool) {
+/// Appends the record `value` as a producer. Returns its offset, and whether the log already had it.
+async fn produce(agent: &Agent, producer_id: u64, sequence: u32, value: &'static str) -> (u64, bool) {
     let record = Some(Record { value: value.into(), ..Record::default() });
-    let request = ProduceRequest { record, producer_id: "p".into(), sequence, ..ProduceRequest::default() };
+    let request = ProduceRequest { record, producer_id, sequence, ..ProduceRequest::default() };
     let mut client = LogClient::new(channel(&agent.rpc_addr().to_string()).unwrap());
     let produced = clock::timeout(SOON, client.produce(request)).await.expect("soon").unwrap().into_inner();
     (produced.offset, produced.repeated)
 }
 
-/// The disk of a follower that was stopped, with the records "a" and "b" in `/old`.
-async fn survivor() -> (Arc<SimDisk>, Identity) {
+/// The disk of a follower that was stopped, with the records "a" and "b" in `/old`, and the id of their producer.
+async fn survivor() -> (Arc<SimDisk>, Identity, u64) {
     let (disks, began) =
         ([1, 2].map(|seed| Arc::new(SimDisk::new(seed))), |config| Config { bootstrap: true, ..config });
     let first = start(began(config("node-1", "/old", &[])), &disks[0]).await;
     let second = start(config("node-2", "/old", &[&first]), &disks[1]).await;
     until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
-    assert_eq!(produce(&first, 1, "a").await, (0, false));
-    assert_eq!(produce(&first, 2, "b").await, (1, false));
-    until("the follower has the records", || second.node().partition().range() == (0, 2)).await;
+    let id = first.node().topics().register_producer().await.unwrap();
+    assert_eq!(produce(&first, id, 0, "a").await, (0, false));
+    assert_eq!(produce(&first, id, 1, "b").await, (1, false));
+    until("the follower has the records", || second.node().default_partition().range() == (0, 2)).await;
     let identity = second.identity();
     // Without the first node there is no majority.
     first.shutdown().await;
     second.shutdown().await;
     let [_, disk] = disks;
-    (disk, identity)
+    (disk, identity, id)
 }
 
 fn found(disk: &Arc<SimDisk>, dir: &Path) -> Result<Identity, String> {
@@ -62,14 +63,14 @@ fn found(disk: &Arc<SimDisk>, dir: &Path) -> Result<Identity, String> {
 
 #[tokio::test]
 async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_cannot_disturb_it() {
-    let (disk, old) = survivor().await;
+    let (disk, old, id) = survivor().await;
     let new = found(&disk, Path::new("/new")).unwrap();
     assert!(new.cluster_id != old.cluster_id && new.node_id != old.node_id);
 
     let founder = start(config("node-2", "/new", &[]), &disk).await;
     assert_eq!(founder.identity(), new);
-    assert_eq!(produce(&founder, 2, "b").await, (1, true), "the log knows the producer");
-    assert_eq!(produce(&founder, 3, "c").await, (2, false));
+    assert_eq!(produce(&founder, id, 1, "b").await, (1, true), "the log knows the producer");
+    assert_eq!(produce(&founder, id, 2, "c").await, (2, false));
     assert_eq!(founder.node().monitor().status().members[0].name, "node-2");
 
     let joined = start(config("node-3", "/data", &[&founder]), &Arc::new(SimDisk::new(3))).await;
@@ -78,9 +79,9 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
     disk.copy_to(&*copy, Path::new("/")).unwrap();
     let mistaken = start(config("node-2", "/old", &[&founder]), &copy).await;
     until("two voters", || voters(&founder) == 2 && voters(&joined) == 2).await;
-    assert_eq!(produce(&joined, 4, "d").await, (3, false));
-    until("the new node has all records", || joined.node().partition().range() == (0, 4)).await;
-    assert_eq!((mistaken.identity(), mistaken.node().partition().range()), (old, (0, 2)));
+    assert_eq!(produce(&joined, id, 3, "d").await, (3, false));
+    until("the new node has all records", || joined.node().default_partition().range() == (0, 4)).await;
+    assert_eq!((mistaken.identity(), mistaken.node().default_partition().range()), (old, (0, 2)));
     assert_eq!(voters(&founder), 2);
     for agent in [mistaken, joined, founder] {
         agent.shutdown().await;
@@ -89,7 +90,7 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
 
 #[tokio::test]
 async fn a_crash_at_any_moment_leaves_the_old_directory_and_a_new_one_that_is_refused_or_complete() {
-    let (disk, old) = survivor().await;
+    let (disk, old, _) = survivor().await;
     let shared: Arc<dyn Disk> = disk.clone();
     let (mut refused, mut complete) = (0, 0);
     for operations in 0.. {

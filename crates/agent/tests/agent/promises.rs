@@ -6,8 +6,8 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    ConsumeRequest, DescribeRequest, FenceRequest, Fencing, ProduceRequest, Record, Retention, SetRetentionRequest,
-    Start, TrimRequest,
+    ConsumeRequest, Fencing, ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, Retention,
+    SetTopicRequest, Start, TopicChange, TrimRequest,
 };
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
@@ -23,7 +23,7 @@ async fn start(disk: &Arc<SimDisk>) -> Agent {
     start_with(disk, |_| {}).await
 }
 
-async fn start_with(disk: &Arc<SimDisk>, change: impl FnOnce(&mut Config)) -> Agent {
+pub async fn start_with(disk: &Arc<SimDisk>, change: impl FnOnce(&mut Config)) -> Agent {
     let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
     change(&mut config);
     let agent = Agent::start(config, disk.clone()).await.expect("it starts");
@@ -44,16 +44,22 @@ macro_rules! admin {
     };
 }
 
+pub(crate) use {admin, log};
+
 fn records(values: &[&str]) -> ProduceRequest {
     let record = |value: &&str| Record { value: value.as_bytes().to_vec().into(), ..Record::default() };
     ProduceRequest { records: values.iter().map(record).collect(), ..ProduceRequest::default() }
 }
 
-fn by(id: &str, sequence: u64, values: &[&str]) -> ProduceRequest {
-    ProduceRequest { producer_id: id.into(), sequence, ..records(values) }
+fn by(producer_id: u64, sequence: u32, values: &[&str]) -> ProduceRequest {
+    ProduceRequest { producer_id, sequence, ..records(values) }
 }
 
-fn facts(status: Status) -> ApiError {
+fn set(change: TopicChange) -> SetTopicRequest {
+    SetTopicRequest { change: Some(change), ..SetTopicRequest::default() }
+}
+
+pub fn facts(status: Status) -> ApiError {
     ApiError::from_status(&status).unwrap_or_else(|| panic!("no facts in {status:?}"))
 }
 
@@ -62,21 +68,24 @@ async fn a_produce_sent_again_happens_once_also_across_a_restart() {
     let disk = Arc::new(SimDisk::new(1));
     let agent = start(&disk).await;
     let mut log = log!(agent);
-    assert_eq!(log.produce(by("p", 10, &["a", "b"])).await.unwrap().into_inner().offset, 0);
-    assert_eq!(log.produce(by("p", 12, &["c"])).await.unwrap().into_inner().offset, 2);
+    let id = log.register_producer(RegisterProducerRequest {}).await.unwrap().into_inner().producer_id;
+    assert_eq!(log.produce(by(id, 0, &["a", "b"])).await.unwrap().into_inner().offset, 0);
+    assert_eq!(log.produce(by(id, 2, &["c"])).await.unwrap().into_inner().offset, 2);
     agent.shutdown().await;
 
     let agent = start(&disk).await;
     let mut log = log!(agent);
-    let again = log.produce(by("p", 10, &["a", "b"])).await.unwrap().into_inner();
+    let again = log.produce(by(id, 0, &["a", "b"])).await.unwrap().into_inner();
     assert_eq!((again.offset, again.count, again.repeated), (0, 2, true));
-    let gap = facts(log.produce(by("p", 14, &["e"])).await.unwrap_err());
-    assert_eq!(gap, ApiError::SequenceGap { sequence: 14, expected: 13 });
-    let old = facts(log.produce(by("p", 9, &["z"])).await.unwrap_err());
-    assert_eq!(old, ApiError::SequenceTooOld { sequence: 9, expected: 13 });
-    let allowed = ProduceRequest { allow_sequence_gap: true, ..by("p", 14, &["e"]) };
-    let new = log.produce(allowed).await.unwrap().into_inner();
+    let gap = facts(log.produce(by(id, 4, &["e"])).await.unwrap_err());
+    assert_eq!(gap, ApiError::SequenceGap { sequence: 4, expected: 3 });
+    let old = facts(log.produce(by(id, 1, &["z"])).await.unwrap_err());
+    assert_eq!(old, ApiError::SequenceTooOld { sequence: 1, expected: 3 });
+    let raised = ProduceRequest { producer_epoch: 1, ..by(id, 0, &["e"]) };
+    let new = log.produce(raised).await.unwrap().into_inner();
     assert_eq!((new.offset, new.repeated), (3, false));
+    let ended = facts(log.produce(by(id, 3, &["d"])).await.unwrap_err());
+    assert_eq!(ended, ApiError::EpochTooOld { epoch: 0, current: 1 });
     agent.shutdown().await;
 }
 
@@ -97,23 +106,23 @@ async fn an_older_fencing_token_is_refused_and_none_at_all_where_one_is_required
     let agent = start(&Arc::new(SimDisk::new(1))).await;
     let (mut log, mut admin) = (log!(agent), admin!(agent));
     let with = |token| ProduceRequest { fencing_token: Some(token), ..records(&["x"]) };
-    let fence = |token, required| FenceRequest { fencing: Some(Fencing { token, required }), ..Default::default() };
+    let fence = |token, required| {
+        set(TopicChange { fencing_token: Some(token), token_required: Some(required), ..Default::default() })
+    };
     log.produce(with(1)).await.unwrap();
-    admin.fence(fence(5, false)).await.unwrap();
+    admin.set_topic(fence(5, false)).await.unwrap();
     let old = facts(log.produce(with(4)).await.unwrap_err());
     assert_eq!(old, ApiError::Fenced { given: Some(4), current: 5 });
     log.produce(with(5)).await.unwrap();
     log.produce(records(&["without"])).await.unwrap();
-    admin.fence(fence(5, true)).await.unwrap();
+    admin.set_topic(fence(5, true)).await.unwrap();
     let none = facts(log.produce(records(&["without"])).await.unwrap_err());
     assert_eq!(none, ApiError::Fenced { given: None, current: 5 });
-    let back = facts(admin.fence(fence(4, false)).await.unwrap_err());
+    let back = facts(admin.set_topic(fence(4, false)).await.unwrap_err());
     assert_eq!(back, ApiError::Fenced { given: Some(4), current: 5 });
-    let nothing = admin.fence(FenceRequest::default()).await.unwrap_err();
-    assert!(nothing.message().contains("token"), "{nothing:?}");
-    let described = admin.describe(DescribeRequest::default()).await.unwrap().into_inner();
-    assert_eq!(described.fencing, Some(Fencing { token: 5, required: true }));
-    assert_eq!((described.first_offset, described.next_offset), (0, 3));
+    let topic = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner().topics.remove(0);
+    assert_eq!(topic.fencing, Some(Fencing { token: 5, required: true }));
+    assert_eq!((topic.partitions[0].first_offset, topic.partitions[0].next_offset), (0, 3));
     agent.shutdown().await;
 }
 
@@ -124,12 +133,12 @@ async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
     for _ in 0..30 {
         log.produce(records(&[&"x".repeat(1000)])).await.unwrap();
     }
-    let before = admin.describe(DescribeRequest::default()).await.unwrap().into_inner();
+    let before = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
     assert!(before.segments > 5, "{before:?}");
     let trim = |first_offset| TrimRequest { first_offset, ..TrimRequest::default() };
     assert_eq!(admin.trim(trim(25)).await.unwrap().into_inner().first_offset, 25);
     assert_eq!(admin.trim(trim(3)).await.unwrap().into_inner().first_offset, 25);
-    let after = admin.describe(DescribeRequest::default()).await.unwrap().into_inner();
+    let after = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
     assert!(after.segments < before.segments && after.bytes < before.bytes, "{after:?}");
     let gone = facts(log.consume(ConsumeRequest { offset: 24, ..Default::default() }).await.unwrap_err());
     assert_eq!(gone, ApiError::OffsetOutOfRange { asked: 24, first: 25, next: 30 });
@@ -145,19 +154,19 @@ async fn retention_by_size_keeps_about_that_much_and_never_less() {
         log.produce(records(&[&"x".repeat(1000)])).await.unwrap();
     }
     let retention = Some(Retention { bytes_max: 16 << 10, age_ms_max: 0 });
-    admin.set_retention(SetRetentionRequest { retention, ..Default::default() }).await.unwrap();
+    admin.set_topic(set(TopicChange { bytes_max: Some(16 << 10), ..Default::default() })).await.unwrap();
     let kept = clock::timeout(SOON, async {
         loop {
-            let now = admin.describe(DescribeRequest::default()).await.unwrap().into_inner();
+            let now = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
             // The size also has the zeros at the end of each store.
-            if now.first_offset > 0 && now.bytes <= 22 << 10 {
+            if now.topics[0].partitions[0].first_offset > 0 && now.bytes <= 22 << 10 {
                 return now;
             }
             clock::sleep(Duration::from_millis(20)).await;
         }
     });
     let kept = kept.await.expect("it is carried out soon");
-    assert_eq!(kept.retention, retention);
+    assert_eq!(kept.topics[0].retention, retention);
     // A segment holds three of these records. Retention removes whole segments, so at most one segment less than the
     // limit remains.
     assert!(kept.bytes > 10 << 10, "{kept:?}");

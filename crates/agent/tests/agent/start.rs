@@ -68,12 +68,12 @@ async fn a_first_start_that_was_interrupted_is_completed() {
 }
 
 #[tokio::test]
-async fn a_damaged_log_is_refused_with_file_position_and_offsets() {
+async fn a_damaged_log_is_refused_with_file_position_and_entries() {
     let disk = Arc::new(SimDisk::new(1));
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
     agent.node().monitor().ready().await.unwrap();
     for _ in 0..20 {
-        agent.node().partition().produce(vec!["x".repeat(100).into()]).await.unwrap();
+        agent.node().default_partition().produce(vec!["x".repeat(100).into()]).await.unwrap();
     }
     agent.shutdown().await;
     let store = disk.paths().into_iter().find(|path| path.extension().is_some_and(|e| e == "store")).unwrap();
@@ -84,7 +84,7 @@ async fn a_damaged_log_is_refused_with_file_position_and_offsets() {
 
     let refused = refusal(config(), &disk).await;
     assert!(refused.contains("damaged log") && refused.contains("at byte"), "{refused}");
-    assert!(refused.contains(&store.display().to_string()) && refused.contains("record offsets"), "{refused}");
+    assert!(refused.contains(&store.display().to_string()) && refused.contains("entries"), "{refused}");
     assert!(refused.contains("seedlog node verify"), "{refused}");
 }
 
@@ -95,7 +95,7 @@ async fn a_failed_sync_stops_the_agent_and_says_why() {
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
     agent.node().monitor().ready().await.unwrap();
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
-    agent.node().partition().produce(vec!["lost".into()]).await.unwrap_err();
+    agent.node().default_partition().produce(vec!["lost".into()]).await.unwrap_err();
     let reason = clock::timeout(Duration::from_secs(20), agent.stopped()).await.expect("it stops by itself");
     let StopReason::Failed(why) = reason else { panic!("it was not asked to stop") };
     assert!(why.contains(".store"), "{why}");

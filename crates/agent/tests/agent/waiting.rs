@@ -7,7 +7,7 @@ use seedlog_api::raft_v1::raft_client::RaftClient;
 use seedlog_api::raft_v1::{ReadIndexRequest, VoteRequest};
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::log_client::LogClient;
-use seedlog_api::v1::{ConsumeRequest, DescribeRequest, GetServersRequest, ProduceRequest, Record};
+use seedlog_api::v1::{ConsumeRequest, DescribeTopicRequest, GetServersRequest, ProduceRequest, Record};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::{Listener, channel};
@@ -99,7 +99,7 @@ async fn a_waiting_node_says_why_and_then_serves_on_the_same_port_and_connection
     assert_eq!(refused!(log.consume(ConsumeRequest::default())), wanted);
     assert_eq!(refused!(log.consume_stream(ConsumeRequest::default())), wanted);
     assert_eq!(refused!(log.get_servers(GetServersRequest::default())), wanted);
-    assert_eq!(refused!(admin.describe(DescribeRequest::default())), wanted);
+    assert_eq!(refused!(admin.describe_topic(DescribeTopicRequest::default())), wanted);
     assert_eq!(refused!(raft.vote(VoteRequest::default())), wanted);
     assert_eq!(refused!(raft.read_index(ReadIndexRequest::default())), wanted);
 

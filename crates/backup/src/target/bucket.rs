@@ -6,6 +6,7 @@ use bytes::Bytes;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
 use object_store::{ClientConfigKey, ObjectStore as _, ObjectStoreExt as _, PutMode, PutOptions, UpdateVersion};
+use std::collections::BTreeMap;
 
 /// How long the transfer of one file may take. The limit of the library, 30 s, is too short for a chunk on a slow line.
 const TRANSFER_MAX: &str = "600s";
@@ -43,6 +44,14 @@ impl Bucket {
         };
         let version = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
         Ok(Some((found.bytes().await.map_err(failed)?, version)))
+    }
+
+    /// Lists the folder, which takes one request for 1,000 files.
+    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+        let listed = self.store.list_with_delimiter(Some(&self.folder)).await;
+        let listed = listed.map_err(|error| self.failed("list", "", error))?.objects;
+        let sizes: BTreeMap<_, _> = listed.iter().filter_map(|it| Some((it.location.filename()?, it.size))).collect();
+        Ok(files.iter().map(|file| sizes.get(file.as_str()).copied()).collect())
     }
 
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {

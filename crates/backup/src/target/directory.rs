@@ -40,6 +40,15 @@ impl Directory {
         .await
     }
 
+    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+        let (disk, dir) = (self.disk.clone(), self.dir.clone());
+        let size = move |path: PathBuf| match disk.open(&path, OpenMode::Read).and_then(|file| file.len()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            size => size.map(Some).map_err(|error| failed("read", &path, error)),
+        };
+        blocking(move || files.iter().map(|file| size(dir.join(file))).collect()).await
+    }
+
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {
         let (disk, path) = (self.disk.clone(), self.dir.join(file));
         blocking(move || {

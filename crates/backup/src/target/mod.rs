@@ -59,6 +59,15 @@ impl Target {
         }
     }
 
+    /// The size of each file in bytes. `None` if there is no such file.
+    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+        match self {
+            Target::Directory(directory) => directory.sizes(files).await,
+            #[cfg(feature = "bucket")]
+            Target::Bucket(bucket) => bucket.sizes(files).await,
+        }
+    }
+
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {
         match self {
             Target::Directory(directory) => directory.write(file, bytes).await,

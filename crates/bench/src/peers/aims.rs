@@ -28,12 +28,13 @@ fn of_size(rounds: &[Round], size: u32) -> Vec<Aim> {
     use What::{Etcd, NatsR3, NatsR3Synced, NatsTailR1, NatsTailR3, Redis, RedisTail};
     use What::{SeedlogCallers, SeedlogProducer, SeedlogTail, SeedlogUnary};
     let tail = if size < 1024 { 2.0 } else { 1.2 };
+    let (etcd, nats) = if size < 1024 { (14.0, 2.5) } else { (20.0, 5.0) };
     let alone = |what| Point { size, what, in_flight: Some(1) };
     let p50 = ratio(alone(SeedlogCallers), alone(Etcd), &|figures| figures.p50_us);
     let against_unary = ratio(alone(SeedlogCallers), alone(SeedlogUnary), &|figures| figures.p50_us);
     vec![
-        best("producer against etcd", Wanted::AtLeast(14.0), SeedlogProducer, Etcd),
-        best("producer against NATS R3, nothing synced", Wanted::AtLeast(2.5), SeedlogProducer, NatsR3),
+        best("producer against etcd", Wanted::AtLeast(etcd), SeedlogProducer, Etcd),
+        best("producer against NATS R3, nothing synced", Wanted::AtLeast(nats), SeedlogProducer, NatsR3),
         rates("256 callers against 256 of etcd", Wanted::AtLeast(10.0), SeedlogCallers, Etcd, Some(256)),
         aim("p50 of one caller, against etcd's put", Wanted::AtMost(0.7), p50),
         aim("p50 of one caller, against a unary call", Wanted::AtMost(1.0), against_unary),

@@ -75,6 +75,11 @@ pub struct Flags {
           default_missing_value = "true", default_value = "false", value_name = "true|false")]
     pub leave_on_terminate: String,
 
+    /// Let the first write to an unknown topic create it, with one partition and no retention
+    #[arg(long, env = "SEEDLOG_AUTO_CREATE_TOPICS", num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", default_value = "true", value_name = "true|false")]
+    pub auto_create_topics: String,
+
     /// Gossip addresses of nodes of the cluster to join; the node tries them until one answers
     #[arg(
         long,
@@ -192,7 +197,7 @@ pub struct Flags {
     #[arg(long, env = "SEEDLOG_MEMORY", value_name = "SIZE", help_heading = "Limits")]
     pub memory: Option<String>,
 
-    /// Maximum size of a segment file
+    /// Maximum size of a segment file, at most 4GiB
     #[arg(long, env = "SEEDLOG_SEGMENT_BYTES_MAX", default_value_t = size(defaults().log.segment_bytes_max),
           value_name = "SIZE", help_heading = "Limits")]
     pub segment_bytes_max: String,
@@ -234,13 +239,14 @@ pub struct Flags {
 }
 
 /// The names of all settings, in the order of the help: the keys that a file may have.
-pub const NAMES: [&str; 35] = [
+pub const NAMES: [&str; 36] = [
     "data-dir",
     "node-name",
     "bootstrap",
     "bootstrap-expect",
     "dead-server-grace",
     "leave-on-terminate",
+    "auto-create-topics",
     "start-join-addrs",
     "bind-addr",
     "advertise-host",

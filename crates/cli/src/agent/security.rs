@@ -156,7 +156,7 @@ fn only_nodes(acl: Acl) -> Accepts {
     Arc::new(move |certificate| {
         let identity = Identity::of_certificate(certificate).map_err(|error| error.to_string())?;
         let refused = || format!("the access control list does not allow {:?} the action peer", identity.subject());
-        acl.allows(&identity, Action::Peer, "").then_some(()).ok_or_else(refused)
+        acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER).then_some(()).ok_or_else(refused)
     })
 }
 

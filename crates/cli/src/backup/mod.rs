@@ -1,11 +1,11 @@
 //! `seedlog backup create`, `seedlog backup verify` and `seedlog backup restore`.
 
+pub mod report;
 pub mod restore;
 pub mod verify;
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::Failure;
-use crate::logs::tell;
 use crate::output::{self, Output};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first server at --addr that answers sends its copy of the log, and stays in service meanwhile. The next backup
+The first server at --addr that answers sends all topics, and stays in service meanwhile. The next backup
 to the same target copies only new records. If a backup is interrupted, run the command again: it goes on where it
 stopped, and the target keeps the backup before.
 
@@ -26,7 +26,7 @@ AWS_ENDPOINT. docs/backup.md has more.
 
 Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
-  seedlog backup create s3://my-bucket/seedlog --output json | jq .next_offset")]
+  seedlog backup create s3://my-bucket/seedlog --output json | jq .new_records")]
 pub struct Backup {
     /// A directory, or a folder of an S3-compatible bucket: s3://BUCKET/FOLDER
     pub target: String,
@@ -49,19 +49,20 @@ pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
         error => Failure::new(error),
     })?;
     bar.finish_and_clear();
-    let Taken { cluster_id, next_offset, new_records, new_bytes, missed, is_confirmed } = taken;
-    if let Some(missed) = &missed {
-        tell("WARN", format_args!("the backup lacks the records {missed:?}: the log was trimmed before"));
+    let Taken { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
+    if missed_records > 0 {
+        report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
     }
     let as_json = json!({
         "cluster_id": cluster_id,
-        "next_offset": next_offset,
+        "topics": report::topics_json(&topics),
         "new_records": new_records,
         "new_bytes": new_bytes,
-        "missed": missed.map(|missed| json!({ "first_offset": missed.start, "next_offset": missed.end })),
+        "missed_records": missed_records,
+        "missed": report::offsets_json(&missed),
         "confirmed": is_confirmed,
     });
-    let text = format!("the backup has the records before offset {next_offset}; {new_records} are new\n");
+    let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
     let done = output::change(format, &as_json, &text)?;
     let unconfirmed =
         || format!("{addr} finds no leader, so the backup may lack acknowledged records; ask another server");

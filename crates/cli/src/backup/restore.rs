@@ -1,3 +1,4 @@
+use super::report;
 use crate::agent::machine_name;
 use crate::failure::Failure;
 use crate::logs::tell;
@@ -6,6 +7,7 @@ use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
 use seedlog_backup::{Restored, Until, plan};
+use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::{blocking, clock};
 use serde_json::json;
@@ -20,11 +22,13 @@ The command writes the data directory of a new node, which is the only voter of 
 offsets, times and producers. Start a node with this data directory, then let other nodes with empty directories
 join it. Nodes of the old cluster cannot join.
 
---until-offset and --until-time undo a mistake: the restored log ends before it. To undo a trim, give the offset at
-which the log ended at that time. An offset inside a batch is refused.
+--until-offset and --until-time undo a mistake: all topics are restored as they were at that moment. To undo a
+trim, give the offset at which the partition ended at that time. An offset inside a batch is refused. To get a
+deleted topic back, give the time of the deletion, which `seedlog backup verify` shows.
 
 Examples:
   seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
+  seedlog backup restore /mnt/backup/seedlog ./before --until-offset 51200 -t orders -p 2
   seedlog backup restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
 pub struct Restore {
     /// The target of `seedlog backup create`
@@ -33,11 +37,19 @@ pub struct Restore {
     /// The new data directory; it must be missing or empty
     pub data_dir: PathBuf,
 
-    /// Restore only the records before this offset
+    /// End all topics at the moment when one partition reached this offset
     #[arg(long, value_name = "N", conflicts_with = "until_time")]
     pub until_offset: Option<u64>,
 
-    /// Restore only the records that were appended before this time: a date, @SECONDS since 1970, or -1h
+    /// The topic of --until-offset [default: default]
+    #[arg(short, long, value_name = "NAME", requires = "until_offset", conflicts_with = "until_time")]
+    pub topic: Option<String>,
+
+    /// The partition of --until-offset; required if the topic has several
+    #[arg(short, long, value_name = "N", requires = "until_offset", conflicts_with = "until_time")]
+    pub partition: Option<u32>,
+
+    /// Restore only what happened before this time: a date, @SECONDS since 1970, or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until_time: Option<Moment>,
 
@@ -54,7 +66,9 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
         // No record is from before 1970.
         Until::Time(u64::try_from(time.since_1970_ms(clock::wall_ms())).unwrap_or_default())
     });
-    let plan = plan(&mut target, args.until_offset.map(Until::Offset).or(time)).await.map_err(Failure::new)?;
+    let topic = args.topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned());
+    let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
+    let plan = plan(&mut target, offset.or(time)).await.map_err(Failure::new)?;
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let begun = blocking({
@@ -69,24 +83,27 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
     // The node knows its address when it starts.
     let founded = blocking(move || new.found(&name, "")).await.map_err(|error| incomplete(error.to_string()))?;
 
-    let Restored { cluster_id: old, records, time_ms } = restored;
-    let (first, next) = (records.start, records.end);
-    if first > 0 {
-        let undo = "--until-offset with the log's end at the time of that trim brings back those that the backup has";
-        tell("WARN", format_args!("the records before offset {first} were trimmed; {undo}"));
+    let Restored { cluster_id: old, topics, lacking, time_ms } = restored;
+    if !lacking.is_empty() {
+        let why = "the cluster deleted a part of its log before a backup had it";
+        report::warn(&format!("the restored log lacks records that the cluster had at that time: {why}"), &lacking);
+    } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
+        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";
+        tell("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
         "node_id": format!("{:016x}", founded.node_id),
         "old_cluster_id": old,
-        "first_offset": first,
-        "next_offset": next,
+        "topics": report::topics_json(&topics),
+        "lacking": report::offsets_json(&lacking),
         "last_time_ms": time_ms,
     });
     let text = format!(
-        "restored the records {first}..{next}, up to {}\n\
+        "{}restored these records, up to {}\n\
          start the first node of the new cluster: seedlog agent --data-dir {}\n",
+        report::topics_table(&topics),
         moment::shown(time_ms as i64),
         dir.display(),
     );

@@ -1,15 +1,18 @@
+use super::report::range_json;
 use crate::failure::Failure;
 use crate::moment;
 use crate::output::{self, Output};
+use crate::table::table;
 use clap::Args;
-use seedlog_backup::{Verified, verify};
-use serde_json::json;
+use seedlog_backup::{Verified, VerifiedTopic, verify};
+use serde_json::{Value, json};
 use std::ops::Range;
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The command reads the last finished backup and checks every byte. The first damage is an error that names the file.
+The command lists the records that the backup has of each topic, also trimmed ones and those of deleted topics.
 
 Examples:
   seedlog backup verify /mnt/backup/seedlog
@@ -21,23 +24,47 @@ pub struct VerifyBackup {
 
 pub async fn run(args: VerifyBackup, format: Output) -> Result<ExitCode, Failure> {
     let verified = verify(&mut super::target(&args.target)?).await.map_err(Failure::new)?;
-    let Verified { cluster_id, taken_ms, records, chunks, bytes } = verified;
+    let Verified { cluster_id, taken_ms, topics, missed_records, chunks, bytes } = verified;
     let as_json = json!({
         "cluster_id": cluster_id,
         "taken_ms": taken_ms,
-        "records": records.iter().map(|range| json!({ "first_offset": range.start, "next_offset": range.end }))
-            .collect::<Vec<_>>(),
+        "topics": topics.iter().map(topic_json).collect::<Value>(),
+        "missed_records": missed_records,
         "chunks": chunks,
         "bytes": bytes,
     });
-    let shown = |Range { start, end }: &Range<u64>| format!("{start}..{end}");
+    let rows: Vec<_> = topics.iter().flat_map(rows).collect();
     let text = format!(
         "sound: {bytes} bytes in {chunks} chunks\n\
-         record offsets  {}\n\
-         taken           {}\n\
-         cluster         {cluster_id}\n",
-        records.iter().map(shown).collect::<Vec<_>>().join(", "),
+         taken    {}\n\
+         cluster  {cluster_id}\n\
+         missed   {missed_records} records between two backups\n\n{}",
         moment::shown(taken_ms as i64),
+        table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], &rows),
     );
     output::result(format, &as_json, &text)
+}
+
+fn topic_json(topic: &VerifiedTopic) -> Value {
+    let partition = |ranges: &Vec<Range<u64>>| json!({ "records": ranges.iter().map(range_json).collect::<Value>() });
+    json!({
+        "name": topic.name,
+        "id": topic.id,
+        "deleted": topic.is_deleted,
+        "deleted_ms": topic.deleted_ms,
+        "partitions": topic.partitions.iter().map(partition).collect::<Value>(),
+    })
+}
+
+fn rows(topic: &VerifiedTopic) -> impl Iterator<Item = [String; 4]> {
+    let deleted = match topic.deleted_ms {
+        Some(deleted_ms) => moment::shown(deleted_ms as i64),
+        None if topic.is_deleted => "at an unknown time".to_owned(),
+        None => String::new(),
+    };
+    topic.partitions.iter().enumerate().map(move |(number, ranges)| {
+        let ranges: Vec<String> = ranges.iter().map(|range| format!("{range:?}")).collect();
+        let offsets = if ranges.is_empty() { "none".to_owned() } else { ranges.join(", ") };
+        [topic.name.clone(), number.to_string(), offsets, deleted.clone()]
+    })
 }

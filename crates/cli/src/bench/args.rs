@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::tls::Tls;
 use clap::{Args, ValueEnum};
+use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -24,19 +25,21 @@ Modes:
   unary     one request per record; --in-flight tasks share one connection
   stream    one produce stream with one record per request; up to --in-flight requests wait for their answers
   batch     like stream, with an atomic batch of --batch records per request
-  consume   --in-flight consume streams on one connection; each reads the log again and again, and --batch records
-            count as one call. A log with fewer than 100000 records is filled first
+  consume   --in-flight consume streams on one connection; each reads the topic again and again, and --batch
+            records count as one call. A topic with fewer than 100000 records is filled first
 
-The first two are the client library as applications use it: it puts waiting records into common requests.
+The first two are the client library as applications use it: it puts waiting records into common requests, and
+chooses their partitions. The other modes take one partition after the other.
 A latency is the time from a call to its answer. The answer to a produce comes after the sync to disk. Each
 answer triggers the next call (a closed loop), so a slow node gets fewer calls.
-With --addr the command appends records to the log of that node and does not delete them.
+With --addr the command appends records to the topic in that cluster and does not delete them.
 
 Examples:
   seedlog bench                                       a produce stream into a temporary node
   seedlog bench --mode callers --in-flight 256        many callers of an application
   seedlog bench --mode callers --in-flight 1          the latency of a single caller
   seedlog bench --mode batch --batch 64 --size 1024   atomic batches
+  seedlog bench --mode batch -t wide --partitions 100
   seedlog bench --mode consume --count 1000000
   seedlog bench --data-dir /mnt/disk                  a temporary node with its data on this disk
   seedlog bench --addr 127.0.0.1:8400 --duration 30 --output json | jq .records_per_s")]
@@ -51,6 +54,14 @@ pub struct Bench {
     /// Directory for the data of the temporary node [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", conflicts_with = "addr")]
     pub data_dir: Option<PathBuf>,
+
+    /// The topic to use; the command creates a missing one
+    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = crate::topic::name)]
+    pub topic: String,
+
+    /// The number of partitions for a new topic; an existing topic must have so many
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub partitions: Option<u32>,
 
     /// What to measure, see below
     #[arg(long, value_enum, default_value_t = Mode::Stream)]
@@ -138,7 +149,7 @@ impl Bench {
 }
 
 impl Shape {
-    /// Records per produce request. Before a consume, the log is filled with one record per request.
+    /// Records per produce request. Before a consume, the topic is filled with one record per request.
     pub fn records_per_request(&self) -> u32 {
         if self.mode == Mode::Consume { 1 } else { self.batch_records }
     }

@@ -4,9 +4,8 @@ use crate::bench::args::{Mode, Shape};
 use crate::bench::budget::Budget;
 use crate::bench::figures::Recorder;
 use bytes::Bytes;
-use seedlog_client::{Client, Cluster, Error, ProducerOptions, Record, Start};
+use seedlog_client::{Client, Cluster, Error, Partition, ProducerOptions, Record, Start};
 use seedlog_runtime::{clock, spawn};
-use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -14,15 +13,14 @@ use tokio::sync::{Semaphore, mpsc};
 pub struct Clients {
     pub server: Client,
     pub cluster: Cluster,
+    /// The partitions of the clients' topic. A consume needs at least one record in one of them.
+    pub partitions: Arc<[Partition]>,
 }
 
 /// Makes calls until the budget is used up, and returns when all are answered. Ends at the first failure.
-///
-/// `offsets` are the offsets to consume.
 pub async fn load(
-    Clients { server: client, cluster }: &Clients,
+    Clients { server: client, cluster, partitions }: &Clients,
     shape: Shape,
-    offsets: Range<u64>,
     budget: &Arc<Budget>,
 ) -> Result<Recorder, Error> {
     let record = Record { value: value(shape.size_bytes), ..Record::default() };
@@ -34,10 +32,11 @@ pub async fn load(
         Mode::Unary => {
             side_by_side(shape.in_flight, budget, |budget| unary(client.clone(), record.clone(), budget)).await
         }
-        Mode::Stream | Mode::Batch => stream(client, shape, record, budget.clone()).await,
+        Mode::Stream | Mode::Batch => stream(client, partitions.len() as u32, shape, record, budget.clone()).await,
         Mode::Consume => {
             let batch = u64::from(shape.batch_records);
-            side_by_side(shape.in_flight, budget, |budget| tail(client.clone(), offsets.clone(), batch, budget)).await
+            side_by_side(shape.in_flight, budget, |budget| tail(client.clone(), partitions.clone(), batch, budget))
+                .await
         }
     }
 }
@@ -121,7 +120,13 @@ async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<B
     sending.await.unwrap_or(Err(Error::StreamEnded)).map(|()| recorder)
 }
 
-async fn stream(client: &Client, shape: Shape, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
+async fn stream(
+    client: &Client,
+    partitions: u32,
+    shape: Shape,
+    record: Record,
+    budget: Arc<Budget>,
+) -> Result<Recorder, Error> {
     let records = shape.records_per_request();
     let batch = vec![record; records as usize];
     let (mut sender, mut results) = client.produce_stream().await?;
@@ -131,10 +136,13 @@ async fn stream(client: &Client, shape: Shape, record: Record, budget: Arc<Budge
     let sending = spawn({
         let budget = budget.clone();
         async move {
+            let mut partition = 0;
             while let Ok(permit) = window.clone().acquire_owned().await
                 && budget.take()
                 && made.send((clock::now(), permit)).is_ok()
             {
+                sender.set_partition(partition);
+                partition = (partition + 1) % partitions;
                 sender.send(batch.clone()).await?;
             }
             Ok(())
@@ -153,12 +161,18 @@ async fn stream(client: &Client, shape: Shape, record: Record, budget: Arc<Budge
     }
 }
 
-/// Reads all `offsets` again and again.
-async fn tail(client: Client, offsets: Range<u64>, batch: u64, budget: Arc<Budget>) -> Result<Recorder, Error> {
+/// Reads one partition after the other, again and again.
+async fn tail(
+    client: Client,
+    partitions: Arc<[Partition]>,
+    batch: u64,
+    budget: Arc<Budget>,
+) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
-    loop {
-        let mut tail = client.consume_stream(Start::Offset(offsets.start)).await?;
-        let mut left = offsets.end - offsets.start;
+    let filled = (0..).zip(&*partitions).filter(|(_, partition)| partition.first_offset < partition.next_offset);
+    for (number, partition) in filled.collect::<Vec<_>>().into_iter().cycle() {
+        let mut tail = client.partition(number).consume_stream(Start::Offset(partition.first_offset)).await?;
+        let mut left = partition.next_offset - partition.first_offset;
         while left > 0 {
             if !budget.take() {
                 return Ok(recorder);
@@ -178,4 +192,5 @@ async fn tail(client: Client, offsets: Range<u64>, batch: u64, budget: Arc<Budge
             left -= records;
         }
     }
+    Ok(recorder)
 }

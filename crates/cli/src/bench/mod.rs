@@ -14,16 +14,15 @@ use budget::{Budget, Until};
 use figures::{Figures, Recorder};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use load::Clients;
-use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options};
+use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options, Topic, TopicChange};
 use seedlog_runtime::clock;
 use serde::Serialize;
-use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use target::OwnNode;
 
-/// The log has at least this many records before a consume is measured. They fit in the page cache.
+/// The topic has at least this many records before a consume is measured. They fit in the page cache.
 const CONSUMED_RECORDS: u64 = 100_000;
 const FILL_IN_FLIGHT: u32 = 256;
 /// Long enough that a call to a slow disk is measured and does not fail.
@@ -35,6 +34,8 @@ struct Report {
     addr: String,
     /// Where the temporary node has its data.
     file_system: Option<String>,
+    topic: String,
+    partitions: usize,
     #[serde(flatten)]
     shape: Shape,
     /// Acknowledged or read before the measured part.
@@ -74,7 +75,7 @@ async fn measure(
     shape: Shape,
     addr: String,
     file_system: Option<String>,
-    signals: Signals,
+    mut signals: Signals,
 ) -> Result<Report, Failure> {
     // The temporary node has no TLS.
     let dialer = if args.addr.is_some() { args.tls.dialer()? } else { Dialer::default() };
@@ -93,28 +94,57 @@ async fn measure(
         continue_on_error: false,
         tail_records_max: shape.batch_records,
     };
-    let clients =
-        Clients { server: Client::connect_with(&addr, options)?, cluster: Cluster::connect_with([&addr], cluster)? };
+    let server = Client::connect_with(&addr, options)?.topic(&args.topic);
+    let topic = seedlog_runtime::select! {
+        topic = open_topic(&server, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
+        () = signals.next() => return Err(nothing_measured()),
+    };
+    if let Some(wanted) = args.partitions.filter(|wanted| *wanted as usize != topic.partitions.len()) {
+        let (name, found) = (&topic.name, topic.partitions.len());
+        return Err(Failure::usage(format!(
+            "--partitions {wanted}: the topic {name:?} has {found}; name a new topic with --topic"
+        )));
+    }
+    let clients = Clients {
+        server: server.topic_id(topic.id),
+        cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
+        partitions: topic.partitions.as_slice().into(),
+    };
     let mut driver = Driver { clients, addr, shape, signals };
     let until = args.count.map_or(Until::Elapsed(args.duration), Until::Records);
 
-    let offsets = match shape.mode {
+    match shape.mode {
         Mode::Consume => driver.fill(until).await?,
         // One call first: if it fails, all calls would fail.
         Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream | Mode::Batch => {
-            driver.load("trying", 0..0, Until::Records(1)).await?;
-            0..0
+            driver.load("trying", Until::Records(1)).await?;
         }
-    };
-    let warm_up = driver.load("warming up", offsets.clone(), Until::Elapsed(args.warm_up)).await?;
+    }
+    let warm_up = driver.load("warming up", Until::Elapsed(args.warm_up)).await?;
     if warm_up.interrupted {
         return Err(nothing_measured());
     }
-    let done = driver.load("measuring", offsets, until).await?;
+    let done = driver.load("measuring", until).await?;
     let Driver { addr, shape, .. } = driver;
     let figures = done.recorder.figures(done.elapsed);
     let warm_up_records = warm_up.recorder.figures(warm_up.elapsed).records;
-    Ok(Report { addr, file_system, shape, warm_up_records, interrupted: done.interrupted, figures })
+    let (topic, partitions) = (topic.name, topic.partitions.len());
+    Ok(Report { addr, file_system, topic, partitions, shape, warm_up_records, interrupted: done.interrupted, figures })
+}
+
+/// Describes the topic of `client`, and creates a missing one.
+async fn open_topic(client: &Client, partitions: Option<u32>) -> Result<Topic, Error> {
+    match client.info().await {
+        Err(Error::Server(ApiError::UnknownTopic { .. })) if partitions.is_some() => {
+            client.create_topic(TopicChange { partitions, ..TopicChange::default() }).await
+        }
+        // This way needs only the permission to produce.
+        Err(Error::Server(ApiError::UnknownTopic { .. })) => {
+            client.describe_for_produce(None).await?;
+            client.info().await
+        }
+        described => described,
+    }
 }
 
 struct Driver {
@@ -132,10 +162,10 @@ struct Done {
 
 impl Driver {
     /// Makes calls and shows a progress bar on a terminal. After Ctrl-C it waits for the open calls.
-    async fn load(&mut self, what: &'static str, offsets: Range<u64>, until: Until) -> Result<Done, Failure> {
+    async fn load(&mut self, what: &'static str, until: Until) -> Result<Done, Failure> {
         let budget = Arc::new(Budget::new(until, self.shape.batch_records));
         let bar = progress(what, until);
-        let mut loading = std::pin::pin!(load::load(&self.clients, self.shape, offsets, &budget));
+        let mut loading = std::pin::pin!(load::load(&self.clients, self.shape, &budget));
         let mut interrupted = false;
         let done = loop {
             seedlog_runtime::select! {
@@ -157,30 +187,27 @@ impl Driver {
         }
     }
 
-    /// Appends records until there are enough to consume. Returns the offsets of all records.
-    async fn fill(&mut self, until: Until) -> Result<Range<u64>, Failure> {
+    /// Appends records until there are enough to consume.
+    async fn fill(&mut self, until: Until) -> Result<(), Failure> {
         let wanted = match until {
             Until::Records(records) => records.min(CONSUMED_RECORDS),
             Until::Elapsed(_) => CONSUMED_RECORDS,
         };
-        let there = self.range().await?;
-        let missing = wanted.saturating_sub(there.end - there.start);
+        let there = self.clients.partitions.iter().map(|partition| partition.next_offset - partition.first_offset);
+        let missing = wanted.saturating_sub(there.sum());
         if missing == 0 {
-            return Ok(there);
+            return Ok(());
         }
         let consume = self.shape;
         self.shape = Shape { mode: Mode::Stream, batch_records: 1, in_flight: FILL_IN_FLIGHT, ..consume };
-        let filled = self.load("filling the log", 0..0, Until::Records(missing)).await?;
+        let filled = self.load("filling the topic", Until::Records(missing)).await?;
         self.shape = consume;
-        if filled.interrupted { Err(nothing_measured()) } else { self.range().await }
-    }
-
-    async fn range(&self) -> Result<Range<u64>, Failure> {
-        let servers = self.clients.server.servers().await.map_err(|error| Failure::call(&self.addr, error))?;
-        // Only the server that answers sets its version and its offsets.
-        let asked = servers.iter().find(|server| !server.version.is_empty());
-        let asked = asked.ok_or_else(|| Failure::new(format!("{} does not say which offsets it has", self.addr)))?;
-        Ok(asked.first_offset..asked.next_offset)
+        if filled.interrupted {
+            return Err(nothing_measured());
+        }
+        let topic = self.clients.server.info().await.map_err(|error| self.failure(error))?;
+        self.clients.partitions = topic.partitions.into();
+        Ok(())
     }
 
     fn failure(&self, error: Error) -> Failure {

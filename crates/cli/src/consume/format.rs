@@ -11,6 +11,7 @@ pub struct Format(Vec<Part>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     Byte(u8),
+    Partition,
     Offset,
     Time,
     Key,
@@ -29,6 +30,7 @@ impl FromStr for Format {
         while let Some(byte) = bytes.next() {
             parts.push(match byte {
                 b'%' => match bytes.next() {
+                    Some(b'p') => Part::Partition,
                     Some(b'o') => Part::Offset,
                     Some(b'T') => Part::Time,
                     Some(b'k') => Part::Key,
@@ -37,7 +39,7 @@ impl FromStr for Format {
                     Some(b'S') => Part::ValueBytes,
                     Some(b'h') => Part::Headers,
                     Some(b'%') => Part::Byte(b'%'),
-                    _ => return Err("after % comes one of o, T, k, K, s, S, h and %".to_owned()),
+                    _ => return Err("after % comes one of p, o, T, k, K, s, S, h and %".to_owned()),
                 },
                 b'\\' => Part::Byte(bytes.next().and_then(escaped).ok_or("after \\ comes one of n, t, r, 0 and \\")?),
                 byte => Part::Byte(byte),
@@ -54,6 +56,7 @@ impl Format {
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
         self.0.iter().try_for_each(|part| match part {
             Part::Byte(byte) => out.write_all(&[*byte]),
+            Part::Partition => write!(out, "{}", record.partition),
             Part::Offset => write!(out, "{}", record.offset),
             Part::Time => write!(out, "{}", record.timestamp_ms.unwrap_or(record.append_time_ms)),
             Part::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
@@ -77,6 +80,7 @@ mod tests {
     fn a_record_is_written_as_the_format_says() {
         let headers = [("a", "1"), ("b", "")].map(|(name, value)| Header { name: name.into(), value: value.into() });
         let record = Record {
+            partition: 2,
             offset: 7,
             append_time_ms: 9,
             key: Some("k".into()),
@@ -89,7 +93,7 @@ mod tests {
             format.parse::<Format>().unwrap().write(&mut out, &record).unwrap();
             String::from_utf8(out).unwrap()
         };
-        assert_eq!(written("%o %T %k %s\\n"), "7 9 k hello\n");
+        assert_eq!(written("%p %o %T %k %s\\n"), "2 7 9 k hello\n");
         assert_eq!(written("%K/%S\\t%h 100%%\\\\"), "1/5\ta=1,b= 100%\\");
         for bad in ["json", "%x", "%", "\\x", "\\"] {
             assert!(bad.parse::<Format>().is_err(), "{bad}");

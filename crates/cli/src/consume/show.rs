@@ -3,7 +3,7 @@
 use super::format::Format;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use seedlog_client::{Header, Origin, Record};
+use seedlog_client::{Header, Record};
 use serde::Serialize;
 use std::io::{self, Write};
 
@@ -42,6 +42,7 @@ fn shown(bytes: &[u8]) -> (Option<&str>, Option<String>) {
 /// otherwise it is base64.
 #[derive(Serialize)]
 struct Shown<'a> {
+    partition: u32,
     offset: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_text: Option<&'a str>,
@@ -59,15 +60,6 @@ struct Shown<'a> {
     timestamp_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     r#type: Option<u32>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    origins: Vec<ShownOrigin<'a>>,
-}
-
-#[derive(Serialize)]
-struct ShownOrigin<'a> {
-    cluster_id: &'a str,
-    offset: u64,
-    append_time_ms: i64,
 }
 
 #[derive(Serialize)]
@@ -85,6 +77,7 @@ impl Shown<'_> {
         let (key_text, key) = record.key.as_deref().map_or((None, None), shown);
         let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
         Shown {
+            partition: record.partition,
             offset: record.offset,
             value_text,
             value,
@@ -95,7 +88,6 @@ impl Shown<'_> {
             headers: record.headers.iter().map(ShownHeader::of).collect(),
             timestamp_ms: record.timestamp_ms,
             r#type: Some(record.r#type).filter(|r#type| *r#type != 0),
-            origins: record.origins.iter().map(ShownOrigin::of).collect(),
         }
     }
 }
@@ -104,12 +96,6 @@ impl ShownHeader<'_> {
     fn of(header: &Header) -> ShownHeader<'_> {
         let (value_text, value) = shown(&header.value);
         ShownHeader { name: &header.name, value_text, value }
-    }
-}
-
-impl ShownOrigin<'_> {
-    fn of(Origin { cluster_id, offset, append_time_ms }: &Origin) -> ShownOrigin<'_> {
-        ShownOrigin { cluster_id, offset: *offset, append_time_ms: *append_time_ms }
     }
 }
 
@@ -135,23 +121,22 @@ mod tests {
         let plain = Record { value: "a\n".into(), offset: 3, term: 1, append_time_ms: 5, ..Record::default() };
         assert_eq!(
             written(&plain, &Shape::Json),
-            "{\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5}\n"
+            "{\"partition\":0,\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5}\n"
         );
         let headers = vec![Header { name: "h".into(), value: "v".into() }];
-        let origins = vec![Origin { cluster_id: "c".into(), offset: 7, append_time_ms: 4 }];
-        let full = Record { key: Some("k".into()), headers, timestamp_ms: Some(0), r#type: 2, origins, ..plain };
+        let full = Record { key: Some("k".into()), headers, timestamp_ms: Some(0), r#type: 2, ..plain };
         assert_eq!(
             written(&full, &Shape::Json),
-            "{\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5,\"key_text\":\"k\",\
-             \"headers\":[{\"name\":\"h\",\"value_text\":\"v\"}],\"timestamp_ms\":0,\"type\":2,\
-             \"origins\":[{\"cluster_id\":\"c\",\"offset\":7,\"append_time_ms\":4}]}\n"
+            "{\"partition\":0,\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5,\"key_text\":\"k\",\
+             \"headers\":[{\"name\":\"h\",\"value_text\":\"v\"}],\"timestamp_ms\":0,\"type\":2}\n"
         );
     }
 
     #[test]
     fn as_json_bytes_that_are_not_text_are_base64_and_the_name_says_so() {
         let bytes = Record { value: vec![0xff].into(), key: Some(vec![0xfe].into()), ..Record::default() };
-        let wanted = "{\"offset\":0,\"value\":\"/w==\",\"term\":0,\"append_time_ms\":0,\"key\":\"/g==\"}\n";
+        let wanted =
+            "{\"partition\":0,\"offset\":0,\"value\":\"/w==\",\"term\":0,\"append_time_ms\":0,\"key\":\"/g==\"}\n";
         assert_eq!(written(&bytes, &Shape::Json), wanted);
     }
 }

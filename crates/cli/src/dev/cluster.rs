@@ -269,6 +269,8 @@ impl Cluster<'_> {
              export {ADDR}={}\n  \
              seq 1 100000 | seedlog produce\n  \
              seedlog consume --follow\n  \
+             seedlog produce -t orders -k customer-7 -m paid\n  \
+             seedlog topic list\n  \
              seedlog cluster nodes\n  \
              kill -9 {}; sleep 3; seedlog cluster nodes\n\nCtrl-C stops all nodes\n\n",
             dir.path().display(),

@@ -187,6 +187,8 @@ fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>) -> String {
          seq 1 100000 | seedlog produce{addr}\n  \
          seedlog consume --from 10 -n 5{addr}\n  \
          seedlog consume --follow{addr}\n  \
+         seedlog produce -t orders -k customer-7 -m paid{addr}\n  \
+         seedlog topic list{addr}\n  \
          seedlog status{addr}\n\nCtrl-C stops it\n\n",
         agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}")),
         dir.path().display(),

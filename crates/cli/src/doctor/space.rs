@@ -74,7 +74,8 @@ pub fn findings(dir: &Path, reserve: u64, history: Option<&History>) -> Option<F
 
 /// `before` is the free space some minutes ago, and how many minutes.
 fn judge(free: u64, reserve: u64, before: Option<(u64, u64)>) -> Option<Finding> {
-    const ADVICE: &str = "free some space, use a larger disk, or set limits with `seedlog topic set`";
+    const ADVICE: &str = "free some space, use a larger disk, or limit the large topics: see `seedlog topic list` and \
+                          `seedlog topic set`";
     let shown = |bytes: u64| Size(bytes >> 20 << 20);
     if free < reserve + REQUEST_BYTES_MAX {
         let (free, reserve) = (shown(free), shown(reserve));

@@ -1,5 +1,6 @@
 //! `seedlog k8s-hook`: tells Metacontroller which services the pods of a StatefulSet need.
 
+mod connections;
 mod services;
 
 use crate::failure::Failure;
@@ -52,8 +53,7 @@ pub async fn run(args: Hook) -> Result<ExitCode, Failure> {
         .route("/finalize", post(|request| serve(request, services::finalize)))
         .route("/livez", get(|| async { "ok\n" }))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
-    let served = axum::serve(listener, router).with_graceful_shutdown(async move { signals.next().await });
-    served.await.map_err(|error| Failure::new(format!("the server has stopped: {error}")))?;
+    connections::serve(listener, router, signals.next()).await;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -8,6 +8,9 @@ use tracing_subscriber::filter::{Directive, ParseError};
 /// openraft warns of each failed call. The node logs the changes themselves, and why it stops.
 const SILENT: &str = "openraft";
 
+/// The levels of all changes add up, and a module can have any name.
+const FILTER_BYTES_MAX: usize = 4096;
+
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The crates of a node. Further targets are `requests` for all calls, and `audit` for refused ones.
 const MODULES: [&str; 9] = [
@@ -32,7 +35,7 @@ impl Logs {
     /// Changes the levels, and returns those in force. See `SetLogLevels` in `admin.proto`.
     ///
     /// # Errors
-    /// The first wrong level. Then nothing has changed.
+    /// The first wrong level, or that there are too many. Then nothing has changed.
     pub fn set_levels(&self, levels: &[String]) -> Result<String, String> {
         let directives = levels.iter().map(|level| directive(level)).collect::<Result<Vec<_>, _>>()?;
         let failed = |error: &dyn std::fmt::Display| format!("the log cannot change: {error}");
@@ -43,6 +46,14 @@ impl Logs {
         let filter = EnvFilter::try_new(&before).map_err(|error| failed(&error))?;
         let filter = directives.into_iter().fold(filter, EnvFilter::add_directive);
         let after = filter.to_string();
+        // The level of a module that the filter has can always change.
+        if after.len() > FILTER_BYTES_MAX && after.split(',').count() > before.split(',').count() {
+            return Err(format!(
+                "all levels together would have {} bytes, the limit is {FILTER_BYTES_MAX}; a restart removes those \
+                 that were set",
+                after.len()
+            ));
+        }
         let say = || tracing::info!(%before, %after, "the levels of the log have changed");
         // Either filter may hide the line.
         let is_visible = tracing::enabled!(Level::INFO);

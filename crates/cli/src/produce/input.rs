@@ -14,34 +14,40 @@ pub struct Input {
     reader: Box<dyn Read + Send>,
     /// The size of a regular file.
     pub bytes: Option<u64>,
+    chunk_bytes: usize,
 }
 
 impl Input {
+    /// Each read asks `reader` for `chunk_bytes`.
+    pub fn new(reader: impl Read + Send + 'static, bytes: Option<u64>, chunk_bytes: usize) -> Input {
+        Input { reader: Box::new(reader), bytes, chunk_bytes }
+    }
+
     /// `-` is stdin.
     ///
     /// # Errors
     /// If the file cannot be opened, or is a directory.
     pub fn open(path: &Path) -> io::Result<Input> {
         if path.as_os_str() == "-" {
-            return Ok(Input { reader: Box::new(io::stdin()), bytes: None });
+            return Ok(Input::new(io::stdin(), None, CHUNK_BYTES));
         }
         let file = File::open(path)?;
         let metadata = file.metadata()?;
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        Ok(Input { bytes: metadata.is_file().then_some(metadata.len()), reader: Box::new(file) })
+        Ok(Input::new(file, metadata.is_file().then_some(metadata.len()), CHUNK_BYTES))
     }
 
     /// Input that has ended.
     pub fn none() -> Input {
-        Input { reader: Box::new(io::empty()), bytes: None }
+        Input::new(io::empty(), None, CHUNK_BYTES)
     }
 
     /// Reads the next chunk, as soon as there is any input. The chunk is empty at the end of the input.
     pub async fn next(mut self) -> (Input, io::Result<Bytes>) {
         seedlog_runtime::blocking(move || {
-            let mut chunk = vec![0; CHUNK_BYTES];
+            let mut chunk = vec![0; self.chunk_bytes];
             let read = loop {
                 match self.reader.read(&mut chunk) {
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

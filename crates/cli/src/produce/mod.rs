@@ -1,11 +1,12 @@
 //! `seedlog produce`: appends the lines of a file as records.
 //!
-//! Many lines are in flight at the same time. The command ends at the first line that fails, so that the log has a
-//! prefix of the input, each line once (other producers may write between the lines).
+//! Many lines are in flight at the same time. The command ends at the first line that fails, so that each partition
+//! has a prefix of its lines, each line once (other producers may write between the lines).
 
 mod input;
 mod lines;
 mod record;
+mod resume;
 mod send;
 mod summary;
 
@@ -19,7 +20,8 @@ use clap::{Args, ValueHint};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::Input;
 use record::Template;
-use seedlog_client::{ApiError, Cluster, Error, Outcome, ProducerOptions, RememberedProducer, TraceContext};
+use resume::Progress;
+use seedlog_client::{ApiError, Cluster, DEFAULT_TOPIC, Error, Outcome, ProducerOptions, TraceContext};
 use send::{Sender, Sent, Unsettled, send};
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -27,7 +29,6 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 use summary::{Summary, Why};
 use tokio::sync::mpsc;
 
@@ -43,28 +44,35 @@ Acknowledged records are synced to the disks of a majority of the voters.
 If a server fails, the command sends the unanswered lines again, to the new leader. Each line is appended
 once.
 
-Exit code 3 means that some records were sent but not answered. With --producer-id you can then run the same
-command again: it appends only the missing records.
+A record with a key goes to the partition of this key. Records without a key are spread over the partitions, unless
+--partition names one. The field `partition` of a line in JSON has no effect.
 
-The log remembers the 1000 producers with --producer-id that wrote last. Once it has forgotten one, it refuses
-unknown producers, because it may have their records. --known-end tells the log that it does not: give the end of
-the log before the first run, and the same value to each further run.
+Exit code 3 means that some records were sent but not answered. With --resume you can run the same command again
+after any failure, and after the file has grown: it appends only the missing lines. It keeps its state in
+FILE.seedlog, and refuses a file whose sent lines have changed. With --resume, the last line needs its newline, too.
 
 Examples:
   seedlog produce access.log
   seedlog produce -m hello -m 'a second record'
+  seedlog produce -t orders -k customer-7 -m paid      the key chooses the partition
   seedlog produce --key-delimiter : users              from the line `ada:42`, the record 42 with the key ada
   seedlog produce --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400 access.log
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
-  seedlog produce --producer-id import-1 events        a second run appends nothing
-  end=$(seedlog topic describe default --output json | jq .next_offset)
-  seedlog produce --producer-id import-2 --known-end $end events
-  seedlog produce --expect-offset 0 genesis            only into an empty log")]
+  seedlog produce -t visits --resume access.log        a second run appends only new lines
+  seedlog produce --expect-offset 0 genesis            only into an empty topic")]
 pub struct Produce {
     /// The file to read; `-` is stdin
     #[arg(default_value = "-", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
+
+    /// The topic; by default, the cluster creates a topic that does not exist
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::topic::name)]
+    pub topic: String,
+
+    /// The partition of every record [default: see below]
+    #[arg(long, short, value_name = "N")]
+    pub partition: Option<u32>,
 
     /// Append this text as a record; may be repeated
     #[arg(short, long = "message", value_name = "TEXT", conflicts_with_all = ["file", "json", "whole", "key_delimiter"],
@@ -97,26 +105,18 @@ pub struct Produce {
 
     /// Skip lines that cannot be records, for example because they are too long. At the end the command fails if it has
     /// skipped any
-    #[arg(long, conflicts_with_all = ["whole", "producer_id"])]
+    #[arg(long, conflicts_with = "whole")]
     pub continue_on_error: bool,
 
-    /// Append each record exactly once: the log skips records that it already has from this producer
-    #[arg(long, value_name = "ID", help_heading = "Conditions")]
-    pub producer_id: Option<String>,
-
-    /// The number of the first record, counted over all records that this producer ever sends [default: 0]
-    #[arg(long, value_name = "N", requires = "producer_id", help_heading = "Conditions")]
-    pub sequence: Option<u64>,
-
-    /// The log has none of these records before this offset: needed for a new id once the log has forgotten a producer
-    #[arg(long, value_name = "OFFSET", requires = "producer_id", help_heading = "Conditions")]
-    pub known_end: Option<u64>,
+    /// Append only the lines of FILE that earlier runs with --resume have not appended
+    #[arg(long, conflicts_with_all = ["messages", "whole", "continue_on_error"])]
+    pub resume: bool,
 
     /// Append only if the first record gets this offset and the other records the next offsets
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub expect_offset: Option<u64>,
 
-    /// Append only while the log's fencing token is not higher than this one (see `seedlog topic fence`)
+    /// Append only while the topic's fencing token is not higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub fencing_token: Option<u64>,
 
@@ -132,42 +132,53 @@ pub async fn run(args: Produce, format: Output) -> Result<ExitCode, Failure> {
 }
 
 async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Result<ExitCode, Failure> {
-    let input = if args.messages.is_empty() { open(&args.file)? } else { Input::none() };
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
+    let (mut resumed, input) = if args.resume {
+        let (progress, input) = Progress::open(&args.file, record_flags(args), args.partition).await?;
+        (Some(progress), input)
+    } else {
+        (None, if args.messages.is_empty() { open(&args.file)? } else { Input::none() })
+    };
     // From here on the command always prints a summary.
     let mut signals = Signals::install()?;
-    let mut summary = Summary::default();
+    let mut summary = Summary { resumes: args.resume, ..Summary::default() };
     let found = seedlog_runtime::select! {
         () = signals.next() => Err(summary::failure(&Why::Interrupted, &summary, false)),
-        found = find(args) => found,
+        found = find(args, resumed.as_mut()) => found,
     };
-    let Found { cluster, delivery_timeout, in_the_log, resumes, skips_above } = match found {
+    let Found { cluster, options, record_bytes_max, has_several_partitions } = match found {
         Ok(found) => found,
         Err(failure) => {
             summary.print(format)?;
             return Err(failure);
         }
     };
-    let producer = cluster.within(span).producer(ProducerOptions {
-        delivery_timeout,
-        compression: args.compression,
-        ..options(args, in_the_log, resumes)
-    });
+    summary.has_several_partitions = has_several_partitions;
+    let producer = cluster.within(span).producer(options);
 
     let input_bytes = input.bytes;
     let progress = progress(input_bytes);
     let skipped = Arc::new(AtomicU64::new(0));
     let messages = args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect();
-    let sender =
-        Sender { producer, template, messages, whole: args.whole, skips_above, skipped: skipped.clone(), in_the_log };
-    let (why, sent_all) = pump(input, sender, resumes, signals, &mut summary, &progress).await;
+    let sender = Sender {
+        producer,
+        template,
+        messages,
+        whole: args.whole,
+        record_bytes_max,
+        skips: args.continue_on_error,
+        skipped: skipped.clone(),
+    };
+    let (why, sent_all) = pump(input, sender, resumed.as_mut(), signals, &mut summary, &progress).await;
     progress.finish_and_clear();
-    if args.producer_id.is_none() {
-        // The producer id is random, so only retries within this run can count as repeated. The user does not need
-        // their number.
+    if !args.resume {
+        // Only retries within this run can count as repeated. The user does not need their number.
         summary.repeated = 0;
     }
     summary.print(format)?;
+    if let Some(progress) = resumed {
+        progress.finish(summary.acked).await?;
+    }
     match why {
         None => match skipped.load(Ordering::Relaxed) {
             0 => Ok(ExitCode::SUCCESS),
@@ -204,61 +215,70 @@ fn open(file: &Path) -> Result<Input, Failure> {
     })
 }
 
+/// The flags that decide which record a line becomes and where it goes.
+fn record_flags(args: &Produce) -> Vec<String> {
+    let flags = [
+        Some(format!("--topic {}", args.topic)),
+        args.partition.map(|number| format!("--partition {number}")),
+        args.json.then(|| "--json".to_owned()),
+        args.key.as_ref().map(|key| format!("--key {key}")),
+        args.key_delimiter.as_ref().map(|text| format!("--key-delimiter {text}")),
+    ];
+    flags.into_iter().flatten().chain(args.headers.iter().map(|header| format!("--header {header}"))).collect()
+}
+
 struct Found {
+    /// Addresses the topic, and the partition if the user has named one.
     cluster: Cluster,
-    /// How long a call may go on without progress.
-    delivery_timeout: Duration,
-    /// How many records of the input an earlier run has written.
-    in_the_log: u64,
-    /// Late requests of an earlier run may write more of them.
-    resumes: bool,
-    /// With `--continue-on-error`: the largest record that the log takes.
-    skips_above: Option<usize>,
+    options: ProducerOptions,
+    /// The largest record that the log takes, if the command must check this itself.
+    record_bytes_max: Option<usize>,
+    has_several_partitions: bool,
 }
 
-async fn find(args: &Produce) -> Result<Found, Failure> {
+async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, Failure> {
     let (cluster, delivery_timeout) = connect::cluster(&args.cluster).await?;
-    let id = args.producer_id.as_deref().unwrap_or_default();
-    let mut found = Found { cluster, delivery_timeout, in_the_log: 0, resumes: false, skips_above: None };
-    if !id.is_empty() || args.continue_on_error {
-        let described = found.cluster.describe_with_producer(id).await;
-        let described = described.map_err(|error| Failure::call(&args.cluster.servers.shown(), error))?;
-        let sequence = args.sequence.unwrap_or(0);
-        let in_the_log = described.producer.map_or(Some(0), |producer| in_the_log(&producer, sequence));
-        found.in_the_log = in_the_log.unwrap_or(0);
-        found.resumes = in_the_log.is_some() && !id.is_empty();
-        if found.in_the_log > 0 {
-            let there = counted(found.in_the_log, "record");
-            eprintln!(
-                "seedlog: the log has the first {there} of producer {id:?} already; only later ones are appended"
-            );
-        }
-        found.skips_above = args.continue_on_error.then_some(described.record_bytes_max as usize);
-    }
-    Ok(found)
-}
-
-/// How many records from `sequence` on the log has from this producer. The log would refuse most of them as too old,
-/// because it knows the offsets of the last 64 only.
-fn in_the_log(producer: &RememberedProducer, sequence: u64) -> Option<u64> {
-    let RememberedProducer { next_sequence, gapless, .. } = *producer;
-    let is_certain = sequence >= next_sequence.saturating_sub(gapless);
-    is_certain.then(|| next_sequence.saturating_sub(sequence))
-}
-
-fn options(args: &Produce, in_the_log: u64, resumes: bool) -> ProducerOptions {
-    let default = ProducerOptions::default();
-    ProducerOptions {
-        id: args.producer_id.clone(),
-        known_end: args.known_end.unwrap_or(0),
-        first_sequence: args.sequence.unwrap_or(0).saturating_add(in_the_log),
+    let (cluster, addr) = (cluster.topic(&args.topic), args.cluster.servers.shown());
+    let mut options = ProducerOptions {
+        delivery_timeout,
+        compression: args.compression,
         buffer_bytes_max: BUFFER_BYTES_MAX,
-        resumes,
         continue_on_error: false,
-        expected_offset: args.expect_offset.map(|offset| offset.saturating_add(in_the_log)),
+        expected_offset: args.expect_offset,
         fencing_token: args.fencing_token,
-        ..default
+        ..ProducerOptions::default()
+    };
+    let describe = async || {
+        let described = match (args.partition, args.expect_offset) {
+            // A new topic would not have this partition or offset.
+            (Some(1..), _) | (_, Some(1..)) => cluster.describe().await,
+            _ => cluster.describe_for_produce(None).await,
+        };
+        described.map_err(|error| Failure::call(&addr, error))
+    };
+    let described = match resumed {
+        None => describe().await?,
+        Some(progress) => {
+            // Only the first run may create the topic.
+            if !progress.has_begun() {
+                describe().await?;
+            }
+            let (described, resume) = progress.locate(&cluster, &addr).await?;
+            options.resume = Some(resume);
+            options.expected_offset = args.expect_offset.map(|first| first.saturating_add(progress.lines_in_the_log()));
+            described
+        }
+    };
+    let topic = described.topic.unwrap_or_default();
+    let mut cluster = cluster.topic_id(topic.id);
+    if args.partition.is_some() || args.expect_offset.is_some() {
+        cluster = cluster.partition(crate::topic::partition(&topic, args.partition)?.0);
     }
+    // When a server refuses a line, other partitions may have later lines already.
+    let has_several_partitions = topic.partitions.len() > 1;
+    let checks_size = has_several_partitions || args.resume || args.continue_on_error;
+    let record_bytes_max = checks_size.then_some(described.record_bytes_max as usize);
+    Ok(Found { cluster, options, record_bytes_max, has_several_partitions })
 }
 
 /// Sends the input and counts the outcome of each record. Returns why the command stopped early, if it did, and
@@ -266,14 +286,14 @@ fn options(args: &Produce, in_the_log: u64, resumes: bool) -> ProducerOptions {
 async fn pump(
     input: Input,
     sender: Sender,
-    resumes: bool,
+    resumed: Option<&mut Progress>,
     mut signals: Signals,
     summary: &mut Summary,
     progress: &ProgressBar,
 ) -> (Option<Why>, bool) {
     let (sent, unsettled) = mpsc::unbounded_channel();
-    let mut unsettled = Unsettled::new(unsettled, resumes);
-    let mut sending = Box::pin(send(input, sender, sent));
+    let mut unsettled = Unsettled::new(unsettled, resumed.is_some());
+    let mut sending = Box::pin(send(input, sender, resumed, sent));
     let mut sent_all = false;
     let mut why = {
         let mut settling = pin!(settle(&mut unsettled, summary, progress));

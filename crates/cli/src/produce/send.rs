@@ -3,10 +3,11 @@
 use super::input::Input;
 use super::lines::{LINE_BYTES_MAX, Lines, TooLong};
 use super::record::Template;
+use super::resume::Progress;
 use super::summary::Why;
 use bytes::{Bytes, BytesMut};
 use seedlog_api::record_bytes;
-use seedlog_client::{ApiError, Delivered, Delivery, Error, Producer};
+use seedlog_client::{ApiError, Delivered, Delivery, Error, Producer, Record};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
@@ -77,20 +78,25 @@ pub struct Sender {
     pub messages: Vec<Bytes>,
     /// The whole input is one record.
     pub whole: bool,
-    /// Skips lines that cannot be records, such as those with more bytes than this.
-    pub skips_above: Option<usize>,
+    /// The largest record that the log takes. `None` leaves the check to the server.
+    pub record_bytes_max: Option<usize>,
+    /// Skips lines that cannot be records.
+    pub skips: bool,
     pub skipped: Arc<AtomicU64>,
-    /// The log has this many records already, from the start of the input on.
-    pub in_the_log: u64,
 }
 
 /// Sends the input. Ends early at a line that cannot be a record, and when the producer takes no more records.
-pub async fn send(input: Input, sender: Sender, sent: mpsc::UnboundedSender<Sent>) -> Result<(), Why> {
+pub async fn send(
+    input: Input,
+    sender: Sender,
+    resumed: Option<&mut Progress>,
+    sent: mpsc::UnboundedSender<Sent>,
+) -> Result<(), Why> {
     let sending = async {
         match sender.whole {
             _ if !sender.messages.is_empty() => messages(&sender, &sent).await,
             true => whole(input, &sender, &sent).await,
-            false => lines(input, &sender, &sent).await,
+            false => lines(input, &sender, resumed, &sent).await,
         }
     };
     seedlog_runtime::select! {
@@ -101,7 +107,7 @@ pub async fn send(input: Input, sender: Sender, sent: mpsc::UnboundedSender<Sent
 
 async fn messages(sender: &Sender, sent: &mpsc::UnboundedSender<Sent>) -> Result<(), Why> {
     for (number, message) in (1..).zip(&sender.messages) {
-        sender.send(message, number, message.len() as u64, sent).await?;
+        sender.send(message, number, message.len() as u64, None, sent).await?;
     }
     Ok(())
 }
@@ -121,10 +127,15 @@ async fn whole(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<S
         }
     }
     let input_bytes = all.len() as u64;
-    sender.send(&all.freeze(), 1, input_bytes, sent).await
+    sender.send(&all.freeze(), 1, input_bytes, None, sent).await
 }
 
-async fn lines(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<Sent>) -> Result<(), Why> {
+async fn lines(
+    mut input: Input,
+    sender: &Sender,
+    mut resumed: Option<&mut Progress>,
+    sent: &mpsc::UnboundedSender<Sent>,
+) -> Result<(), Why> {
     let mut lines = Lines::default();
     loop {
         let (rest, chunk) = input.next().await;
@@ -135,8 +146,15 @@ async fn lines(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<S
         }
         let (complete, too_long) = lines.push(chunk);
         let first = lines.next_number() - complete.len() as u64;
+        if let Some(progress) = &mut resumed {
+            // A line that cannot be a record is not announced, so the user may still correct it.
+            let old = (first..lines.next_number()).take_while(|number| !progress.is_new(*number)).count();
+            let new = (first..).zip(&complete).skip(old);
+            let new = new.map_while(|(number, line)| Some((&**line, sender.record(line, number, false).ok()?)));
+            progress.announce(new).await.map_err(Why::State)?;
+        }
         for (number, line) in (first..).zip(complete) {
-            sender.send(&line, number, line.len() as u64 + 1, sent).await?;
+            sender.send(&line, number, line.len() as u64 + 1, resumed.as_deref_mut(), sent).await?;
         }
         if let Some(too_long) = too_long {
             sender.skip(Why::Line(too_long))?;
@@ -145,15 +163,26 @@ async fn lines(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<S
     }
     let number = lines.next_number();
     match lines.end() {
-        Some(line) => sender.send(&line, number, line.len() as u64, sent).await,
+        Some(_) if resumed.is_some() => Err(Why::NoNewline { number }),
+        Some(line) => sender.send(&line, number, line.len() as u64, None, sent).await,
         None => Ok(()),
     }
 }
 
 impl Sender {
+    /// Makes a record of line `number`. `is_checked`: the line has passed the limit before, which may be lower by now.
+    fn record(&self, line: &Bytes, number: u64, is_checked: bool) -> Result<Record, Why> {
+        let record = self.template.record(line, number).map_err(Why::Record)?;
+        match self.record_bytes_max.filter(|max| !is_checked && record_bytes(&record) > *max) {
+            Some(max) if self.whole => Err(Why::TooLarge { max }),
+            Some(max) => Err(Why::Line(TooLong { number, max })),
+            None => Ok(record),
+        }
+    }
+
     /// Skips a line that cannot be a record, or ends the command.
     fn skip(&self, why: Why) -> Result<(), Why> {
-        if self.skips_above.is_none() {
+        if !self.skips {
             return Err(why);
         }
         eprintln!("seedlog: skipped: {why}");
@@ -167,21 +196,20 @@ impl Sender {
         line: &Bytes,
         number: u64,
         input_bytes: u64,
+        resumed: Option<&mut Progress>,
         sent: &mpsc::UnboundedSender<Sent>,
     ) -> Result<(), Why> {
-        let delivery = if number <= self.in_the_log {
-            None
-        } else {
-            let record = match self.template.record(line, number) {
-                Ok(record) => record,
-                Err(bad) => return self.skip(Why::Record(bad)),
-            };
-            let bytes = record_bytes(&record);
-            if let Some(max) = self.skips_above.filter(|max| bytes > *max) {
-                return self.skip(Why::Line(TooLong { number, max }));
-            }
-            Some(self.producer.send(record).await.map_err(Why::Answer)?)
+        let is_checked = resumed.as_ref().is_some_and(|progress| !progress.is_new(number));
+        let record = match self.record(line, number, is_checked) {
+            Ok(record) => record,
+            Err(why) => return self.skip(why),
         };
+        let delivery = match resumed.map(|progress| progress.route(number, &record)) {
+            None => Some(self.producer.send(record).await),
+            Some(Some(partition)) => Some(self.producer.send_to(partition, record).await),
+            Some(None) => None,
+        };
+        let delivery = delivery.transpose().map_err(Why::Answer)?;
         // After an interrupt the receiver may be gone, because the command no longer waits for outcomes.
         _ = sent.send(Sent { delivery, place: Place { line: number, bytes: input_bytes } });
         Ok(())

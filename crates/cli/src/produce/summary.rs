@@ -7,17 +7,20 @@ use crate::output::{self, Output};
 use indicatif::ProgressBar;
 use seedlog_client::{ApiError, Delivered, Error, Outcome};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::io;
 
 /// The records of the input, counted by their outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct Summary {
     /// In the log, on the disks of a majority. `first_offset` and `last_offset` are those of the records that this run
-    /// sent.
+    /// sent, if they all went to one partition.
     pub acked: u64,
     pub first_offset: Option<u64>,
     pub last_offset: Option<u64>,
-    /// Acknowledged records that an earlier run with the same producer id had already appended.
+    /// The partitions of these records.
+    pub partitions: BTreeSet<u32>,
+    /// Acknowledged records that an earlier run with `--resume` had already appended.
     pub repeated: u64,
     /// Refused: certainly not in the log.
     pub not_written: u64,
@@ -29,6 +32,15 @@ pub struct Summary {
     /// The line of the last of them. Lines before it may have been skipped.
     #[serde(skip)]
     pub last_line: u64,
+    /// The first line that was sent and not acknowledged.
+    #[serde(skip)]
+    pub failed_line: Option<u64>,
+    /// Whether the topic has more than one partition.
+    #[serde(skip)]
+    pub has_several_partitions: bool,
+    /// Whether the command has `--resume`.
+    #[serde(skip)]
+    pub resumes: bool,
 }
 
 impl Summary {
@@ -50,19 +62,21 @@ impl Summary {
         progress: &ProgressBar,
     ) -> Option<Error> {
         self.passed(place);
-        let error = match settled.map_err(without_retries) {
+        let error = match settled {
             Ok(delivered) => {
                 self.acked += 1;
                 self.repeated += u64::from(delivered.is_none_or(|delivered| delivered.repeated));
-                if let Some(Delivered { offset, .. }) = delivered {
-                    self.first_offset.get_or_insert(offset);
-                    self.last_offset = Some(offset);
+                if let Some(Delivered { offset, partition, .. }) = delivered {
+                    self.partitions.insert(partition);
+                    self.last_offset = (self.partitions.len() == 1).then_some(offset);
+                    self.first_offset = self.last_offset.map(|last| self.first_offset.unwrap_or(last));
                 }
                 progress.inc(place.bytes);
                 return None;
             }
             Err(error) => error,
         };
+        self.failed_line.get_or_insert(place.line);
         match error.outcome() {
             Outcome::NotWritten => self.not_written += 1,
             Outcome::Unknown => self.unknown += 1,
@@ -71,6 +85,11 @@ impl Summary {
     }
 
     pub fn print(&self, format: Output) -> Result<(), Failure> {
+        let partitions = match self.partitions.first() {
+            Some(_) if self.partitions.len() > 1 => format!(", in {} partitions", self.partitions.len()),
+            Some(only) if self.has_several_partitions => format!(", partition {only}"),
+            _ => String::new(),
+        };
         let offsets = match (self.first_offset, self.last_offset) {
             (Some(first), Some(last)) if first == last => format!(", offset {first}"),
             (Some(first), Some(last)) => format!(", offsets {first}..{}", last + 1),
@@ -81,22 +100,9 @@ impl Summary {
             1 => " (1 was already in the log)".to_owned(),
             repeated => format!(" ({repeated} were already in the log)"),
         };
-        let text = format!("{} acknowledged{offsets}{repeated}\n", output::counted(self.acked, "record"));
+        let text = format!("{} acknowledged{partitions}{offsets}{repeated}\n", output::counted(self.acked, "record"));
         output::change(format, self, &text).map(drop)
     }
-}
-
-/// A sequence that is too old was used by an earlier run. This run has written nothing then, even after several tries.
-/// The same is true if the log has forgotten the producer.
-fn without_retries(error: Error) -> Error {
-    match error {
-        Error::Unsettled { last, .. } if is_of_an_earlier_run(&last) => *last,
-        error => error,
-    }
-}
-
-fn is_of_an_earlier_run(error: &Error) -> bool {
-    matches!(error, Error::Server(ApiError::SequenceTooOld { .. } | ApiError::ProducerForgotten { .. }))
 }
 
 /// Why the command stopped before the whole input was in the log.
@@ -114,39 +120,37 @@ pub enum Why {
     Record(super::record::BadRecord),
     #[error("the input has more than {max} bytes, which is too much for one record")]
     TooLarge { max: usize },
+    #[error("line {number} has no newline, so it may be incomplete; --resume sends it once it has its newline")]
+    NoNewline { number: u64 },
+    /// The state of `--resume` cannot be saved.
+    #[error("{0}")]
+    State(Failure),
 }
 
 /// What to do about a line that is too long.
-fn go_on(line: u64) -> String {
+fn go_on(line: u64, resumes: bool) -> String {
+    if resumes {
+        return "shorten or remove this line".to_owned();
+    }
     format!("go on with line {} (`tail -n +{}`), or skip such lines with --continue-on-error", line + 1, line + 1)
 }
 
 /// The failure of a command that stopped early. `sent_all`: every line was sent.
 pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
-    let Summary { acked, not_written, unknown, .. } = summary;
+    let Summary { acked, not_written, unknown, resumes, .. } = summary;
     let exit_code = match why {
         _ if *unknown > 0 => UNKNOWN_OUTCOME,
         Why::Interrupted => INTERRUPTED,
         _ => FAILED,
     };
-    let refused = match why {
-        Why::Answer(error) if is_of_an_earlier_run(error) => "refused, maybe written by an earlier run:",
-        _ => "refused, not in the log:",
-    };
+    let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
         // The server names the record's place in the batch, but the user knows lines.
         Why::Answer(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
-            let line = acked + 1;
-            format!("line {line} has {bytes} bytes, the limit is {max}; {}", go_on(line))
+            let line = summary.failed_line.unwrap_or(acked + 1);
+            format!("line {line} has {bytes} bytes, the limit is {max}; {}", go_on(line, *resumes))
         }
-        Why::Answer(Error::Server(error @ (ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. }))) => {
-            format!("{error}: continue with --sequence and the line that belongs to it")
-        }
-        Why::Answer(Error::Server(error @ ApiError::ProducerForgotten { log_end, .. })) => format!(
-            "{error}. If the log cannot have these records, for example because the producer id is new, begin anew with \
-             --known-end {log_end}"
-        ),
-        Why::Line(too_long) => format!("{too_long}; {}", go_on(too_long.number)),
+        Why::Line(too_long) => format!("{too_long}; {}", go_on(too_long.number, *resumes)),
         why => why.to_string(),
     };
     let mut message = format!(
@@ -156,6 +160,11 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
     if !sent_all {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
+    }
+    if *resumes {
+        message += "\n  the same command goes on with the lines that are missing";
+    } else if let Some(line) = summary.failed_line.filter(|_| summary.has_several_partitions) {
+        message += &format!("\n  line {line} is the first that failed; other partitions may have later lines");
     }
     Failure::with_exit_code(exit_code, message)
 }

@@ -102,7 +102,7 @@ fn found(disk: &Arc<dyn Disk>, from: &Path, to: &Path, survivor: &Survivor) -> R
 fn next_steps(dir: &Path, founded: Identity, survivor: &Survivor) -> String {
     format!(
         "\
-{dir} holds the first node of the new cluster {cluster_id:032x}, with the records {first}..{next}.
+{dir} holds the first node of the new cluster {cluster_id:032x}, with {records} records.
 
 1. Move this directory to the place of the old one, or set --data-dir, and start the node with the settings that it had.
 2. On each other machine, delete or move away the old data directory, and start the node with the settings that it had.
@@ -111,7 +111,6 @@ fn next_steps(dir: &Path, founded: Identity, survivor: &Survivor) -> String {
 ",
         dir = dir.display(),
         cluster_id = founded.cluster_id,
-        first = survivor.end.first_offset,
-        next = survivor.end.next_offset,
+        records = survivor.end.kept_records,
     )
 }

@@ -1,5 +1,6 @@
 //! What the last node of a cluster has, and what may be lost without the other nodes.
 
+use crate::backup::report::{topics_json, topics_table};
 use crate::failure::Failure;
 use crate::moment;
 use seedlog_agent::Standing;
@@ -44,13 +45,12 @@ impl Survivor {
 
     /// Which records may be lost, as a sentence.
     fn loss(&self) -> String {
-        let Survivor { standing, end: LogEnd { next_offset, .. }, .. } = self;
+        let standing = &self.standing;
         let others = names(standing);
         if standing.is_tail_lost {
-            return format!(
-                "LOST: the disk of this node had lost the end of its log. Records from offset {next_offset} on are \
-                 lost, also acknowledged ones."
-            );
+            return "LOST: the disk of this node had lost the end of its log. Later records and changes of topics are \
+                    lost, also acknowledged ones."
+                .to_owned();
         }
         if !standing.others_suffice {
             return "Nothing is lost: the cluster acknowledged no record without this node.".to_owned();
@@ -58,12 +58,12 @@ impl Survivor {
         if standing.has_led {
             return format!(
                 "Probably nothing is lost: this node led the cluster, and has every record that was acknowledged until \
-                 it stopped or lost the others. Records from offset {next_offset} on are lost if {others} elected \
+                 it stopped or lost the others. Later records and changes of topics are lost if {others} elected \
                  another leader after that."
             );
         }
         format!(
-            "LOST: records from offset {next_offset} on, if there were any. {others} could acknowledge them before \
+            "LOST: later records and changes of topics, if there were any. {others} could acknowledge them before \
              this node received them."
         )
     }
@@ -76,9 +76,9 @@ impl Survivor {
             "name": self.place().0,
             "last_term": end.last.map(|last| last.term),
             "last_index": end.last.map(|last| last.index),
-            "first_offset": end.first_offset,
-            "committed_offset": end.committed_offset,
-            "next_offset": end.next_offset,
+            "topics": topics_json(&end.topics),
+            "kept_records": end.kept_records,
+            "unconfirmed_records": end.appended_records - end.committed_records,
             "led": standing.has_led,
             "may_lack_records": standing.is_tail_lost || standing.others_suffice,
         })
@@ -94,7 +94,7 @@ fn names(standing: &Standing) -> String {
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Survivor { dir, identity, standing, end } = self;
-        let LogEnd { committed_offset, first_offset, next_offset, time_ms, .. } = end;
+        let LogEnd { committed_records, appended_records, topics, time_ms, .. } = end;
         writeln!(f, "{} has the data of {} ({identity}).", dir.display(), self.place().0)?;
         if !standing.others.is_empty() {
             writeln!(f, "The other voters are {}.", names(standing))?;
@@ -102,16 +102,12 @@ impl fmt::Display for Survivor {
         if let Some(last) = end.last {
             writeln!(f, "Newest entry: term {}, index {}.", last.term, last.index)?;
         }
-        writeln!(
-            f,
-            "\nKept: the records {first_offset}..{next_offset}. The newest one is from {}.",
-            moment::shown(*time_ms as i64)
-        )?;
-        if committed_offset < next_offset {
+        writeln!(f, "\nKept: these records, up to {}.\n{}", moment::shown(*time_ms as i64), topics_table(topics))?;
+        if committed_records < appended_records {
             writeln!(
                 f,
-                "The records {committed_offset}..{next_offset} are kept, too, although maybe no producer got an answer \
-                 for them."
+                "The newest {} records are kept, too, although maybe no producer got an answer for them.",
+                appended_records - committed_records
             )?;
         }
         write!(f, "{}", self.loss())

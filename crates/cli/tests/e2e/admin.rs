@@ -1,6 +1,7 @@
 //! The commands `topic describe`, `topic trim`, `topic set`, `topic fence` and `node scrub`.
 
 use crate::node::{Node, must, run, text};
+use crate::preloaded::partition_of;
 use serde_json::{Value, json};
 
 fn as_json(node: &Node, args: &[&str]) -> Value {
@@ -15,18 +16,19 @@ fn as_text(node: &Node, args: &[&str]) -> String {
 fn describe_shows_the_offsets_and_the_limits_of_a_log() {
     let node = Node::start_with(&[]);
     let empty = as_text(&node, &["topic", "describe", "default"]);
-    assert!(empty.starts_with("offsets       0..0 (0 records)\n"), "{empty}");
+    assert!(empty.starts_with("records       0 in 1 partition\n") && empty.ends_with("never\n"), "{empty}");
     assert!(empty.contains("retention     all records are kept\nfencing       none\n"), "{empty}");
-    must(&["produce", "--addr", &node.rpc, "--producer-id", "p"], b"a\nb\n");
+    must(&["produce", "--addr", &node.rpc], b"a\nb\n");
     as_text(&node, &["topic", "fence", "default", "7"]);
     let described = as_json(&node, &["topic", "describe", "default"]);
-    assert_eq!([&described["first_offset"], &described["next_offset"], &described["producers"]], [0, 2, 1]);
+    let partition = &described["partitions"][0];
+    assert_eq!([&partition["first_offset"], &partition["next_offset"], &described["records"]], [0, 2, 2]);
     assert_eq!(described["fencing"], json!({ "token": 7, "required": false }));
     assert_eq!(described["retention"], json!({ "bytes_max": null, "age_ms_max": null }));
     assert_eq!(described["record_bytes_max"], 1 << 20);
-    assert!(described["last_time_ms"].as_i64().unwrap() > 1_700_000_000_000, "{described}");
+    assert!(partition["last_time_ms"].as_i64().unwrap() > 1_700_000_000_000, "{described}");
     let shown = as_text(&node, &["topic", "describe", "default"]);
-    for wanted in ["0..2 (2 records)", "log time      20", "tokens below 7 are refused\n", "1 known", "1MiB", "4MiB"] {
+    for wanted in ["0..2", " B  20", "tokens below 7 are refused\n", "1MiB", "4MiB"] {
         assert!(shown.contains(wanted), "{wanted:?} is not in {shown}");
     }
 }
@@ -42,7 +44,7 @@ fn trimmed_records_are_gone_and_offsets_continue() {
     assert_eq!(gone.status.code(), Some(1));
     assert!(text(&gone.stderr).contains("the only valid offset is 3"), "{}", text(&gone.stderr));
     assert_eq!(as_text(&node, &["topic", "trim", "default", "4", "--yes"]), "the first offset is 4\n");
-    let next = as_json(&node, &["topic", "describe", "default"]);
+    let next = partition_of(&node);
     assert_eq!([&next["first_offset"], &next["next_offset"]], [4, 4]);
     let wrong = run(&["topic", "trim", "default", "-1", "--addr", &node.rpc], b"");
     assert_eq!(wrong.status.code(), Some(2));
@@ -53,11 +55,11 @@ fn retention_is_set_shown_and_taken_back() {
     let node = Node::start_with(&[]);
     assert!(as_text(&node, &["topic", "describe", "default"]).contains("all records are kept"));
     let set = as_text(&node, &["topic", "set", "default", "--max-age", "7d", "--max-bytes", "10GiB"]);
-    assert_eq!(set, "retention: at most 7d old, at most 10GiB in total\n");
+    assert_eq!(set, "retention: at most 7d old, at most 10GiB in each partition\n");
     let wanted = json!({ "bytes_max": 10u64 << 30, "age_ms_max": 604_800_000 });
     assert_eq!(as_json(&node, &["topic", "describe", "default"])["retention"], wanted);
     // The other limit stays.
-    assert_eq!(as_json(&node, &["topic", "set", "default", "--max-age", "36h"])["bytes_max"], 10u64 << 30);
+    assert_eq!(as_json(&node, &["topic", "set", "default", "--max-age", "36h"])["retention"]["bytes_max"], 10u64 << 30);
     assert_eq!(as_text(&node, &["topic", "set", "default", "--none"]), "retention: all records are kept\n");
     assert!(as_text(&node, &["topic", "describe", "default"]).contains("all records are kept"));
     for (args, wanted) in [
@@ -88,7 +90,7 @@ fn an_older_fencing_token_is_refused_and_the_token_never_decreases() {
     let back = run(&["topic", "fence", "default", "7", "--addr", &node.rpc], b"");
     assert_eq!(back.status.code(), Some(1));
     assert!(text(&back.stderr).contains('8'), "{}", text(&back.stderr));
-    assert_eq!(as_json(&node, &["topic", "describe", "default"])["next_offset"], 3);
+    assert_eq!(partition_of(&node)["next_offset"], 3);
 }
 
 #[test]
@@ -97,8 +99,9 @@ fn a_scrub_on_a_single_node_reports_damage_that_cannot_be_repaired() {
     let data = dir.path().join("data");
     let alone = ["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max", "64KiB"];
     let node = Node::agent(&alone, &[]);
-    let lines: String = (0..400).map(|n| format!("{n} {}\n", "x".repeat(1000))).collect();
-    must(&["produce", "--addr", &node.rpc], lines.as_bytes());
+    let lines: String = (0..100).map(|n| format!("{n} {}\n", "x".repeat(1000))).collect();
+    // A batch never spans segments, so several segments need several batches.
+    (0..4).for_each(|_| _ = must(&["produce", "--addr", &node.rpc], lines.as_bytes()));
     let sound = as_json(&node, &["node", "scrub"]);
     assert_eq!([&sound["damaged_segments"], &sound["repaired_segments"]], [0, 0], "{sound}");
     assert!(sound["bytes"].as_u64().unwrap() > 400_000, "{sound}");
@@ -121,6 +124,6 @@ fn a_scrub_on_a_single_node_reports_damage_that_cannot_be_repaired() {
     assert!(said.contains("this node knows no peer"), "{said}");
     // The node still serves the other records.
     must(&["produce", "--addr", &node.rpc], b"more\n");
-    let last = as_json(&node, &["topic", "describe", "default"])["next_offset"].as_u64().unwrap() - 1;
+    let last = partition_of(&node)["next_offset"].as_u64().unwrap() - 1;
     assert_eq!(as_text(&node, &["consume", "--from", &last.to_string()]), "more\n");
 }

@@ -1,5 +1,7 @@
 //! `seedlog backup create`, `seedlog backup verify` and `seedlog backup restore`.
 
+mod topics;
+
 use crate::cluster::{Cluster, free_ports, within};
 use crate::node::{Node, SOON, must, run, seedlog, text};
 use serde_json::{Value, json};
@@ -31,6 +33,16 @@ fn verify(target: &str) -> Value {
     serde_json::from_slice(&must(&["backup", "verify", target, "--output", "json"], b"")).unwrap()
 }
 
+/// Where the topic `default` ends in a backup without other topics.
+fn next(backup: &Value) -> u64 {
+    backup["topics"][0]["partitions"][0]["next_offset"].as_u64().unwrap()
+}
+
+/// The offsets that such a backup has.
+fn ranges(target: &str) -> Value {
+    verify(target)["topics"][0]["partitions"][0]["records"].clone()
+}
+
 /// The command must fail. Returns its stderr.
 fn refused(args: &[&str]) -> String {
     let Output { status, stderr, .. } = run(args, b"");
@@ -52,7 +64,7 @@ fn start(data_dir: &str) -> Node {
 fn offsets_now(rpc: &str) -> Option<(u64, u64)> {
     let described = run(&["topic", "describe", "default", "--addr", rpc, "--output", "json"], b"").stdout;
     let described: Value = serde_json::from_slice(&described).ok()?;
-    Some((described["first_offset"].as_u64()?, described["next_offset"].as_u64()?))
+    Some((described["partitions"][0]["first_offset"].as_u64()?, described["partitions"][0]["next_offset"].as_u64()?))
 }
 
 fn offsets(rpc: &str) -> (u64, u64) {
@@ -90,20 +102,19 @@ fn a_backup_of_a_follower_under_load_has_what_was_acknowledged_byte_for_byte() {
     let leaders = within(SOON, || Some(cluster.leaders(0)).filter(|leaders| !leaders.is_empty()));
     let follower = (0..3).find(|number| leaders != [cluster.text(*number, "name")]).unwrap();
     let first = backup(&target, &rpc(follower));
-    assert!(first["next_offset"].as_u64().unwrap() > acked, "{first}, {acked}");
-    assert_eq!((&first["confirmed"], &first["missed"]), (&json!(true), &Value::Null));
+    assert!(next(&first) > acked, "{first}, {acked}");
+    assert_eq!((&first["confirmed"], &first["missed"]), (&json!(true), &json!([])));
     let before = chunks(&target);
 
-    wait_for(first["next_offset"].as_u64().unwrap() + 500);
+    wait_for(next(&first) + 500);
     let second = backup(&target, &rpc(0));
     producer.kill().unwrap();
     producer.wait().unwrap();
     feeding.join().unwrap();
-    let next = |backup: &Value| backup["next_offset"].as_u64().unwrap();
     assert_eq!(second["new_records"], next(&second) - next(&first));
     assert_eq!(chunks(&target)[..before.len()], before, "the second backup left the first one as it was");
     assert!(second["new_bytes"].as_u64() < verify(&target)["bytes"].as_u64(), "it copied only the new records");
-    assert_eq!(verify(&target)["records"], json!([{ "first_offset": 0, "next_offset": next(&second) }]));
+    assert_eq!(ranges(&target), json!([{ "first_offset": 0, "next_offset": next(&second) }]));
 
     let data_dir = scratch.path("data");
     must(&["backup", "restore", &target, &data_dir], b"");
@@ -143,7 +154,11 @@ fn damage_is_refused_and_the_error_names_the_file() {
         fs::write(&file, sound).unwrap();
     }
     assert_eq!(verify(&target)["chunks"], 2);
+    let create = ["backup", "create", &target, "--addr", &node.rpc];
+    fs::write(&chunks(&target)[0].0, "short").unwrap();
+    assert!(refused(&create).contains("chunk is damaged: it has 5 bytes instead of"));
     fs::remove_file(&chunks(&target)[0].0).unwrap();
+    assert!(refused(&create).contains("chunk is missing"));
     assert!(refused(&["backup", "verify", &target]).contains("chunk is missing"));
 }
 
@@ -169,10 +184,7 @@ fn an_interrupted_backup_is_no_backup_until_it_is_continued() {
     let before = chunks(&target);
     assert!(!before.is_empty());
     let taken = backup(&target, &node.rpc);
-    assert_eq!(
-        (&taken["next_offset"], verify(&target)["records"][0]["next_offset"].as_u64()),
-        (&json!(110), Some(110))
-    );
+    assert_eq!((next(&taken), ranges(&target)[0]["next_offset"].as_u64()), (110, Some(110)));
     assert!(taken["new_records"].as_u64() < Some(110), "{taken}");
     assert_eq!(chunks(&target)[0], before[0], "the first chunk is not copied again");
 }
@@ -182,32 +194,46 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     let scratch = Scratch::new();
     let node = Node::agent(&["--data-dir", &scratch.path("node"), "--bootstrap", "--segment-bytes-max", "1MiB"], &[]);
     let [empty, trimmed, restored] = ["empty", "trimmed", "restored"].map(|name| scratch.path(name));
-    assert_eq!(backup(&empty, &node.rpc)["next_offset"], 0);
+    assert_eq!(next(&backup(&empty, &node.rpc)), 0);
     must(&["backup", "restore", &empty, &restored], b"");
     assert_eq!(offsets(&start(&restored).rpc), (0, 0));
 
+    let before_records = jiff::Timestamp::now().to_string();
     let line = [vec![b'x'; 100_000], b"\n".to_vec()].concat();
     must(&["produce", "--addr", &node.rpc], &line.repeat(40));
     must(&["topic", "fence", "default", "7", "--addr", &node.rpc], b"");
     must(&["topic", "trim", "default", "30", "--yes", "--addr", &node.rpc], b"");
     // The log no longer has what follows the first backup.
     let missed = backup(&empty, &node.rpc);
-    let first_kept = missed["missed"]["next_offset"].as_u64().unwrap();
+    let first_kept = missed["missed"][0]["next_offset"].as_u64().unwrap();
     assert!((1..=30).contains(&first_kept), "{missed}");
     assert_eq!(missed["new_records"], 40 - first_kept);
 
     let first = backup(&trimmed, &node.rpc);
-    assert_eq!((&first["next_offset"], &first["new_records"]), (&json!(40), &json!(40 - first_kept)));
+    assert_eq!((next(&first), &first["new_records"]), (40, &json!(40 - first_kept)));
     let in_the_gap = refused(&["backup", "restore", &empty, &scratch.path("never"), "--until-offset", "1"]);
     assert!(in_the_gap.contains(&format!("it lacks the records 0..{first_kept}")), "{in_the_gap}");
+    let in_the_gap = refused(&["backup", "restore", &empty, &scratch.path("never"), "--until-time", &before_records]);
+    assert!(in_the_gap.contains(&format!("it lacks {first_kept} records")), "{in_the_gap}");
+    assert_eq!([&missed["missed_records"], &verify(&empty)["missed_records"]], [first_kept; 2]);
     for target in [&empty, &trimmed] {
+        assert_eq!(ranges(target), json!([{ "first_offset": first_kept, "next_offset": 40 }]));
+        // Before the trim, the cluster had records that no backup has.
+        fs::remove_dir_all(&restored).unwrap();
+        let warned = text(&run(&["backup", "restore", target, &restored, "--until-offset", "40"], b"").stderr);
+        assert!(warned.contains(&format!("offsets 0..{first_kept} in partition 0 of \"default\"")), "{warned}");
+        let untrimmed = start(&restored);
+        assert_eq!(offsets(&untrimmed.rpc), (first_kept, 40));
+        assert_eq!(records(&untrimmed.rpc).lines().count() as u64, 40 - first_kept);
+        untrimmed.kill();
+
         fs::remove_dir_all(&restored).unwrap();
         must(&["backup", "restore", target, &restored], b"");
         let copy = start(&restored);
         assert_eq!(offsets(&copy.rpc), (30, 40));
         assert!(records(&copy.rpc) == records(&node.rpc), "the restored log has other records");
         let fenced = run(&["produce", "--fencing-token", "6", "--addr", &copy.rpc], b"x\n");
-        assert!(text(&fenced.stderr).contains("the log's token is 7"), "{fenced:?}");
+        assert!(text(&fenced.stderr).contains("the topic's token is 7"), "{fenced:?}");
     }
 }
 
@@ -216,7 +242,7 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     let (node, scratch) = (Node::start_with(&[]), Scratch::new());
     let target = scratch.path("backup");
     let produce = |body: Value| {
-        let answer = node.curl("POST", "/v1/records", &body.to_string());
+        let answer = node.curl("POST", "/v1/topics/default/records", &body.to_string());
         assert_eq!(answer.status, 200, "{answer:?}");
     };
     let record = json!({ "value_text": "" });
@@ -295,7 +321,7 @@ fn a_bucket_is_a_target_as_a_directory_is() {
     for one in both.iter().filter(|one| !one.status.success()) {
         assert!(text(&one.stderr).contains("another backup"), "{}", text(&one.stderr));
     }
-    assert_eq!(verify(target)["records"], json!([{ "first_offset": 0, "next_offset": 3 }]));
+    assert_eq!(ranges(target), json!([{ "first_offset": 0, "next_offset": 3 }]));
     assert!(refused(&["backup", "create", target, "--addr", &other.rpc]).contains("use another target"));
 
     let data_dir = scratch.path("data");
@@ -356,5 +382,5 @@ fn a_backup_without_a_leader_fails_and_is_not_fresh_but_keeps_what_it_got() {
     (1..3).for_each(|number| crate::cluster::signal("-KILL", &cluster.pid(number)));
     assert!(refused(&["backup", "create", &target, "--addr", rpc]).contains("may lack acknowledged records"));
     let after = verify(&target);
-    assert_eq!((&after["taken_ms"], &after["records"][0]["next_offset"]), (&json!(before), &json!(1)));
+    assert_eq!((&after["taken_ms"], &ranges(&target)[0]["next_offset"]), (&json!(before), &json!(1)));
 }

@@ -45,10 +45,27 @@ fn consume_reads_the_log_again_until_it_has_enough_records() {
 }
 
 #[test]
+fn batches_go_to_each_partition_in_turn_and_every_mode_takes_the_topic() {
+    let node = Node::start_with(&[]);
+    let wide = |args: &[&str]| bench(&[&["--addr", &node.rpc, "-t", "wide", "--size", "0"], args].concat());
+    let count = |args: &[&str]| must(&[&["consume", "--addr", &node.rpc], args].concat(), b"").len();
+    wide(&["--partitions", "3", "--mode", "batch", "--batch", "2", "--count", "12"]);
+    // Partition 0 also has the batch before the measurement.
+    assert_eq!(["0", "1", "2"].map(|partition| count(&["-t", "wide", "-p", partition])), [6, 4, 4]);
+    assert_eq!(wide(&["--mode", "consume", "--batch", "2", "--count", "14"])["records"], 14);
+    for mode in ["unary", "callers", "producer"] {
+        assert_eq!(wide(&["--mode", mode, "--count", "9"])["partitions"], 3);
+    }
+    assert_eq!((count(&["-t", "wide"]), count(&[])), (14 + 3 * 10, 0));
+    assert_eq!(bench(&["--addr", &node.rpc, "-t", "new", "--count", "1"])["partitions"], 1);
+}
+
+#[test]
 fn values_that_the_node_would_refuse_are_refused_with_the_flags_name() {
     for (args, wanted) in [
         (&["--size", "1048577"][..], "--size 1048577: a record of 1048577 bytes is over the node's limit of 1048576"),
         (&["--mode", "batch", "--batch", "5", "--size", "1048576"], "bytes is over the node's limit of 4194304"),
+        (&["--partitions", "2"], "--partitions 2: the topic \"default\" has 1"),
         (&["--in-flight", "0"], "0 is not in 1..=65536"),
     ] {
         let output = run(&[&["bench"], args].concat(), b"");

@@ -334,7 +334,7 @@ fn commands_that_know_several_addresses_go_on_when_the_leader_is_killed_and_give
     });
     let there = || {
         let described = must(&[&["topic", "describe", "default", "--output", "json"], &addr[..]].concat(), b"");
-        serde_json::from_slice::<Value>(&described).unwrap()["next_offset"].as_u64().unwrap()
+        serde_json::from_slice::<Value>(&described).unwrap()["records"].as_u64().unwrap()
     };
     within(SOON, || (there() > LINES as u64 / 10).then_some(()));
     let leader = cluster.number(&cluster.leaders(0)[0]);
@@ -346,7 +346,10 @@ fn commands_that_know_several_addresses_go_on_when_the_leader_is_killed_and_give
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     let last = LINES - 1;
-    let wanted = json!({ "acked": LINES, "first_offset": 0, "last_offset": last, "repeated": 0, "not_written": 0, "unknown": 0 });
+    let wanted = json!({
+        "acked": LINES, "first_offset": 0, "last_offset": last, "partitions": [0],
+        "repeated": 0, "not_written": 0, "unknown": 0,
+    });
     assert_eq!(summary, wanted);
     let followed = follower.wait_with_output().unwrap();
     assert_eq!(followed.status.code(), Some(0), "{}", text(&followed.stderr));

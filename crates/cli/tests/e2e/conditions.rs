@@ -65,32 +65,6 @@ fn json_output_of_one_log_is_input_for_another() {
 }
 
 #[test]
-fn a_producer_that_sends_again_appends_nothing_twice_whatever_the_pieces() {
-    let node = Node::start_with(&[]);
-    let args = ["--producer-id", "import"];
-    let first = produce(&node, &args, b"a\nb\nc\n");
-    assert_eq!([&first["acked"], &first["repeated"]], [3, 0]);
-    let again = produce(&node, &args, b"a\nb\nc\nd\n");
-    assert_eq!([&again["acked"], &again["repeated"], &again["last_offset"]], [4, 3, 3]);
-    let shown = text(&must(&["produce", "--addr", &node.rpc, "--producer-id", "import", "--sequence", "2"], b"c\nd\n"));
-    assert_eq!(shown, "2 records acknowledged (2 were already in the log)\n");
-    assert_eq!(text(&must(&["consume", "--addr", &node.rpc], b"")), "a\nb\nc\nd\n");
-
-    let gap = run(&["produce", "--addr", &node.rpc, "--producer-id", "import", "--sequence", "9"], b"z\n");
-    assert_eq!(gap.status.code(), Some(1));
-    let stderr = text(&gap.stderr);
-    assert!(stderr.contains("sequence 9 leaves a gap: sequence 4 is next: continue with --sequence"), "{stderr}");
-    let last = u64::MAX.to_string();
-    let no_next = run(&["produce", "--addr", &node.rpc, "--producer-id", "other", "--sequence", &last], b"y\nz\n");
-    let stderr = text(&no_next.stderr);
-    assert_eq!(no_next.status.code(), Some(1), "{stderr}");
-    assert!(stderr.contains(&format!("sequence {last} plus 1 records exceeds {last}")), "{stderr}");
-    let alone = run(&["produce", "--sequence", "9"], b"z\n");
-    assert_eq!(alone.status.code(), Some(2));
-    assert!(text(&alone.stderr).contains("--producer-id"), "{}", text(&alone.stderr));
-}
-
-#[test]
 fn an_expected_offset_holds_for_the_whole_input() {
     let node = Node::start_with(&[]);
     let many = "x\n".repeat(2500);

@@ -17,7 +17,10 @@ impl Client {
     /// Appends a record, and returns the head of the answer and the first bytes of its body.
     fn produce(&mut self, value: &str) -> String {
         let body = format!("{{\"record\":{{\"value_text\":\"{value}\"}}}}");
-        let head = format!("POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", body.len());
+        let head = format!(
+            "POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
         self.0.write_all((head + &body).as_bytes()).unwrap();
         let mut answer = Vec::new();
         while !answer.ends_with(b"}\n") {
@@ -72,13 +75,17 @@ fn a_client_that_closes_its_side_gets_its_answer() {
     let body = r#"{"record":{"value_text":"half"}}"#;
     for offset in 0..20 {
         let mut socket = TcpStream::connect(&node.http).unwrap();
-        write!(socket, "POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
-            .unwrap();
+        write!(
+            socket,
+            "POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
         socket.shutdown(Shutdown::Write).unwrap();
         let answer = Answer::read(&mut socket);
         assert_eq!(
             (answer.status, answer.body),
-            (200, format!("{{\"offset\":{offset},\"count\":1,\"repeated\":false}}\n"))
+            (200, format!("{{\"offset\":{offset},\"count\":1,\"repeated\":false,\"partition\":0,\"topic_id\":0}}\n"))
         );
     }
 }

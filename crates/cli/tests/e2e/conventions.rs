@@ -116,9 +116,9 @@ fn commands_change_only_the_settings_that_they_name() {
     assert_eq!(set(&["topic", "set", "default", "--max-age", "7d"]), "retention: at most 7d old\n");
     assert_eq!(
         set(&["topic", "set", "default", "--max-bytes", "10G"]),
-        "retention: at most 7d old, at most 10GB in total\n"
+        "retention: at most 7d old, at most 10GB in each partition\n"
     );
-    assert_eq!(set(&["topic", "set", "default", "--max-age", "none"]), "retention: at most 10GB in total\n");
+    assert_eq!(set(&["topic", "set", "default", "--max-age", "none"]), "retention: at most 10GB in each partition\n");
     assert!(set(&["topic", "fence", "default", "7", "--required"]).contains("records without a token"));
     assert!(set(&["topic", "fence", "default", "8"]).contains("records without a token"));
     assert_eq!(set(&["topic", "fence", "default", "8", "--required=false"]), "fencing: tokens below 8 are refused\n");
@@ -130,7 +130,7 @@ fn a_trim_past_the_end_is_refused() {
     let addr = ["--addr", node.rpc.as_str()];
     must(&[&["produce"][..], &addr].concat(), b"a\nb\n");
     let refused = fails(&[&["topic", "trim", "default", "3"][..], &addr].concat(), b"");
-    assert!(refused.contains("offset 3 is past the log's end, 2"), "{refused}");
+    assert!(refused.contains("offset 3 is past the partition's end, 2"), "{refused}");
     assert_eq!(
         text(&must(&[&["topic", "trim", "default", "2", "--yes"][..], &addr].concat(), b"")),
         "the first offset is 2\n"

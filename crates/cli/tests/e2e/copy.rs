@@ -12,12 +12,12 @@ use std::time::Duration;
 const LINES: u64 = 20_000;
 
 /// Stops the copy when `to` has this many records. Returns whether the copy was complete before.
-fn copied_until(from: &Node, to: &Node, enough: u64) -> bool {
+fn copied_until(from: &Node, to: &Node, id: u64, enough: u64) -> bool {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (from, to_addr) = (from.rpc.clone(), to.rpc.clone());
     let copying = runtime.spawn(async move {
         let (from, to) = (Cluster::connect([from]).unwrap(), Cluster::connect([to_addr]).unwrap());
-        example::copy(&from, &to, "copy").await
+        example::copy(&from, &to, id).await
     });
     let last = (enough - 1).to_string();
     while !copying.is_finished()
@@ -37,10 +37,12 @@ fn a_copy_that_is_ended_again_and_again_has_each_record_once_in_the_end_and_one_
     let mut lines = String::new();
     (0..LINES).for_each(|number| writeln!(lines, "line {number}").unwrap());
     must(&["produce", "--key", "k", "--header", "a=b", "--addr", &from.rpc], lines.as_bytes());
-    let ended = [1, 2_000, 5_000, 9_000].map(|enough| copied_until(&from, &to, enough));
+    let registering = async { Cluster::connect([&to.rpc]).unwrap().register_producer().await.unwrap() };
+    let id = tokio::runtime::Runtime::new().unwrap().block_on(registering);
+    let ended = [1, 2_000, 5_000, 9_000].map(|enough| copied_until(&from, &to, id, enough));
     assert!(ended.contains(&false), "it was done each time");
     for _ in 0..2 {
-        assert!(copied_until(&from, &to, u64::MAX));
+        assert!(copied_until(&from, &to, id, u64::MAX));
         assert!(must(&["consume", "--addr", &to.rpc], b"") == lines.as_bytes());
     }
     let one = |node: &Node| must(&["consume", "--json", "--from", "7", "-n", "1", "--addr", &node.rpc], b"");

@@ -14,7 +14,10 @@ fn a_connection_with_an_unfinished_request_is_closed_after_30_s() {
         (b"PRI", ""),
         (b"GET /livez HTTP/1.1\r\nHo", ""),
         (b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK"),
-        (b"POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{", "HTTP/1.1 408 Request Timeout"),
+        (
+            b"POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{",
+            "HTTP/1.1 408 Request Timeout",
+        ),
     ];
     // A gRPC connection begins with 24 bytes of the client, and the server sends its settings at once.
     let grpc: [&[u8]; 2] = [b"", b"PRI * HTTP/2.0"];

@@ -30,9 +30,9 @@ fn a_forwarded_call_that_only_a_later_version_can_read_is_refused_and_no_node_st
     let status = || members(cluster.text(0, "rpc_addr"));
     let (leaders, followers): (Vec<Value>, Vec<Value>) =
         status().into_iter().partition(|member| member["is_leader"] == true);
-    // A batch of one record with the unknown flag 64, and the unknown command 200.
+    // An append to partition 0 with the unknown flag 64, and the unknown command 200.
     let calls: [(bool, &[u8], &str); 2] = [
-        (false, &[1, 0, 0, 0, 64, 1, 0, 0, 0, 1, 0, 0, 0, b'x'], "this version does not know the condition flags 64"),
+        (false, &[64, 0, 0, 0, 0], "this version does not know the condition flags 64"),
         (true, &[200], "this version does not know the command 200"),
     ];
     for (command, payload, wanted) in calls {
@@ -50,9 +50,9 @@ fn status_shows_the_levels_and_the_operator_can_raise_the_clusters_level() {
     let cluster = Cluster::start(&[]);
     let addr = ["--addr", cluster.text(2, "rpc_addr")];
     let raised = text(&must(&[&["cluster", "raise-level"], &addr[..]].concat(), b""));
-    assert_eq!(raised, "the cluster has feature level 2\n");
+    assert_eq!(raised, "the cluster has feature level 3\n");
     within(SOON, || {
-        let levels = |member: &Value| (member["feature_level"] == 2) && (member["cluster_feature_level"] == 2);
+        let levels = |member: &Value| (member["feature_level"] == 3) && (member["cluster_feature_level"] == 3);
         members(addr[1]).iter().all(levels).then_some(())
     });
 }

@@ -86,10 +86,11 @@ fn a_value_that_changes_between_two_nodes_is_refused_and_sent_again() {
     for (offset, node) in [&first, &second].into_iter().enumerate() {
         flips.store(3, Ordering::Relaxed);
         let value = String::from_utf8_lossy(VALUE);
-        let answer = node.curl("POST", "/v1/records", &json!({ "record": { "value_text": value } }).to_string());
+        let answer =
+            node.curl("POST", "/v1/topics/default/records", &json!({ "record": { "value_text": value } }).to_string());
         assert_eq!((answer.status, flips.load(Ordering::Relaxed)), (200, 0), "{answer:?}");
         for node in [&first, &second] {
-            let kept = read(node, &format!("/v1/records?offset={offset}&values=text"));
+            let kept = read(node, &format!("/v1/topics/default/records?offset={offset}&values=text"));
             assert_eq!(kept["records"][0]["value_text"], *value, "{kept}");
         }
     }

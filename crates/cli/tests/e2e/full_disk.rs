@@ -47,7 +47,8 @@ fn fill(node: &Node, others: &mut File, first: usize) -> usize {
     let (mut next, mut count) = (first, BATCH);
     loop {
         let values = (next..next + count).map(|offset| json!({"value_text": format!("{offset:65535}")}));
-        let (status, answer) = post(node, "/v1/records", &json!({"records": values.collect::<Vec<_>>()}));
+        let (status, answer) =
+            post(node, "/v1/topics/default/records", &json!({"records": values.collect::<Vec<_>>()}));
         if status != 200 {
             let error = &answer["error"];
             assert_eq!((status, error["code"].as_str()), (507, Some("RESOURCE_EXHAUSTED")), "{error}");
@@ -73,7 +74,7 @@ fn serves(node: &Node, first: usize, next: usize) {
     assert_eq!(node.curl("GET", "/livez", "").status, 200);
     assert_eq!(node.curl("GET", "/readyz", "").status, 200);
     assert_eq!(node.curl("GET", "/", &format!("{{\"offset\":{first}}}")).status, 200);
-    let last = node.curl("GET", &format!("/v1/records?offset={}&values=text", next - 1), "");
+    let last = node.curl("GET", &format!("/v1/topics/default/records?offset={}&values=text", next - 1), "");
     let last: Value = serde_json::from_str(&last.body).unwrap();
     assert_eq!(last["next_offset"], next);
     assert!(last["records"][0]["value_text"].as_str().unwrap().ends_with(&format!(" {}", next - 1)));
@@ -134,7 +135,10 @@ fn a_full_disk_takes_no_records_and_loses_none_until_there_is_room_again() {
 
     // A trim works on a full disk, too, and frees space.
     let kept = fuller - BATCH;
-    assert_eq!(post(&node, "/v1/trim", &json!({"first_offset": kept})), (200, json!({"first_offset": kept})));
+    assert_eq!(
+        post(&node, "/v1/topics/default/trim", &json!({"first_offset": kept})),
+        (200, json!({"first_offset": kept}))
+    );
     let end = fill(&node, &mut others, fuller);
     assert!(end > fuller, "a segment was freed, and nothing went in");
     refuses(&node);
@@ -157,7 +161,10 @@ fn a_node_starts_and_trims_on_a_disk_that_another_program_has_filled_to_the_last
     refuses(&node);
     take_the_rest();
     let kept = full - BATCH;
-    assert_eq!(post(&node, "/v1/trim", &json!({"first_offset": kept})), (200, json!({"first_offset": kept})));
+    assert_eq!(
+        post(&node, "/v1/topics/default/trim", &json!({"first_offset": kept})),
+        (200, json!({"first_offset": kept}))
+    );
     has_all(&node, kept, full);
     must(&["produce", "--addr", &node.rpc], b"a\n");
 }

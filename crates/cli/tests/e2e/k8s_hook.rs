@@ -3,9 +3,10 @@
 
 use crate::node::{Answer, SOON, seedlog, text};
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, ChildStderr, Command, Stdio};
+use std::time::Duration;
 
 /// A running `seedlog k8s-hook`.
 struct Hook {
@@ -94,4 +95,23 @@ fn a_wrong_request_is_refused_and_a_signal_ends_the_hook() {
     let taken = seedlog(&["k8s-hook", "--listen", "nowhere"]).output().unwrap();
     assert_eq!(taken.status.code(), Some(1));
     assert!(text(&taken.stderr).contains("cannot listen on nowhere"), "{}", text(&taken.stderr));
+}
+
+#[test]
+fn idle_connections_and_long_heads_are_closed_and_delay_nobody() {
+    let hook = Hook::start();
+    let sent = |bytes: &str| {
+        let mut socket = TcpStream::connect(&hook.addr).unwrap();
+        // The hook closes every connection after twice this time.
+        socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+        socket.write_all(bytes.as_bytes()).unwrap();
+        socket
+    };
+    let mut idle: Vec<_> = (0..40).map(|_| sent("")).collect();
+    assert_eq!(Answer::read(&mut sent("GET /livez HTTP/1.1\r\nHost: hook\r\n\r\n")).status, 200);
+    for oldest in &mut idle[..25] {
+        assert_eq!(oldest.read(&mut [0]).unwrap(), 0);
+    }
+    let unfinished = format!("{:a<16384}", "GET /livez HTTP/1.1\r\nx: ");
+    assert_eq!(Answer::read(&mut sent(&unfinished)).status, 431);
 }

@@ -9,7 +9,12 @@ use std::process::Command;
 /// Appends a batch of `records` records of `kib` KiB each, and returns its first offset.
 fn append(cluster: &Cluster, number: usize, records: usize, kib: usize) -> Option<u64> {
     let record = json!({ "value_text": "x".repeat(kib << 10) });
-    let answer = cluster.http(number, "POST", "/v1/records", &json!({ "records": vec![record; records] }).to_string());
+    let answer = cluster.http(
+        number,
+        "POST",
+        "/v1/topics/default/records",
+        &json!({ "records": vec![record; records] }).to_string(),
+    );
     let answered: Value = serde_json::from_str(&answer.body).unwrap();
     answered["offset"].as_u64().filter(|_| answer.status == 200)
 }
@@ -34,7 +39,7 @@ fn a_follower_that_was_down_catches_up_with_batches_of_one_and_a_half_and_three_
 
     let binary = seedlog(&[]).get_program().to_owned();
     let _node = Process::start("follower", Command::new("sh").arg("-c").arg(again).arg(binary));
-    let path = format!("/v1/records?offset={last}&max_records=1");
+    let path = format!("/v1/topics/default/records?offset={last}&max_records=1");
     within(SOON, || {
         let there = std::net::TcpStream::connect(cluster.ready["nodes"][follower]["http_addr"].as_str().unwrap());
         (there.is_ok() && cluster.http(follower, "GET", &path, "").status == 200).then_some(())

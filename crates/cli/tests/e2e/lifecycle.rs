@@ -118,12 +118,12 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
     // to show where the damage ends.
     for round in 0..20 {
         let record = serde_json::json!({ "record": { "value_text": format!("record {round} {}", "x".repeat(100)) } });
-        assert_eq!(node.curl("POST", "/v1/records", &record.to_string()).status, 200);
+        assert_eq!(node.curl("POST", "/v1/topics/default/records", &record.to_string()).status, 200);
     }
     assert_eq!(node.terminate(), Some(0));
     let sound = run(&["node", "verify", shown], b"");
     assert_eq!(sound.status.code(), Some(0), "{}", text(&sound.stderr));
-    assert!(text(&sound.stdout).contains("record offsets 0..20"), "{}", text(&sound.stdout));
+    assert!(text(&sound.stdout).contains(", 20 records,"), "{}", text(&sound.stdout));
 
     // No node uses a copy, so the lock file may be missing.
     let copy = dir.path().join("copy");
@@ -145,15 +145,19 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
     assert_eq!(damaged.status.code(), Some(1), "{}", text(&damaged.stderr));
     let report = text(&damaged.stdout);
     assert!(report.contains("DAMAGE: ") && report.contains(store.to_str().unwrap()), "{report}");
-    assert!(report.contains("record offsets 10..11"), "{report}");
+    // Each record is one entry, and these are the last 20 entries.
+    let whole = must(&["node", "verify", copy.to_str().unwrap(), "--output", "json"], b"");
+    let segment = &serde_json::from_slice::<serde_json::Value>(&whole).unwrap()["segments"][0];
+    let index = segment["entries"].as_u64().unwrap() - 10;
+    assert!(report.contains(&format!("entries {index}..{}", index + 1)), "{report}");
     let as_json = run(&["node", "verify", shown, "--output", "json"], b"");
     let as_json: serde_json::Value = serde_json::from_slice(&as_json.stdout).unwrap();
-    assert_eq!([&as_json["sound"], &as_json["damage"][0]["first_offset"]], [&false.into(), &serde_json::json!(10)]);
+    assert_eq!([&as_json["sound"], &as_json["damage"][0]["first_index"]], [&false.into(), &serde_json::json!(index)]);
 
     let refused = run(&["dev", "--data-dir", shown, "--rpc-port", "0", "--http-addr", "127.0.0.1:0"], b"");
     assert_eq!(refused.status.code(), Some(1));
     let stderr = text(&refused.stderr);
-    assert!(stderr.contains("damaged log") && stderr.contains("record offsets 10"), "{stderr}");
+    assert!(stderr.contains("damaged log") && stderr.contains(&format!("entries {index}")), "{stderr}");
     assert_eq!(std::fs::read(&store).unwrap(), bytes, "nothing was changed");
 }
 

@@ -61,7 +61,11 @@ fn a_part_is_read_by_offset_and_count() {
     }
     let past = run(&["consume", "--addr", &node.rpc, "--from", "5"], b"");
     assert_eq!(past.status.code(), Some(1));
-    assert!(text(&past.stderr).contains("offset 5 is past the log's end, 4"), "{}", text(&past.stderr));
+    assert!(
+        text(&past.stderr).contains("offset 5 is past the end of partition 0, which is 4"),
+        "{}",
+        text(&past.stderr)
+    );
 }
 
 #[test]
@@ -69,7 +73,8 @@ fn as_json_each_record_is_a_line_and_a_summary_is_one_object() {
     let node = Node::start_with(&[]);
     let summary = must(&["produce", "--output", "json", "--addr", &node.rpc], b"a\nb\n");
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();
-    let wanted = r#"{"acked":2,"first_offset":0,"last_offset":1,"not_written":0,"repeated":0,"unknown":0}"#;
+    let wanted =
+        r#"{"acked":2,"first_offset":0,"last_offset":1,"not_written":0,"partitions":[0],"repeated":0,"unknown":0}"#;
     assert_eq!(summary, serde_json::from_str::<serde_json::Value>(wanted).unwrap());
 
     let output = text(&must(&["consume", "--output", "json", "--addr", &node.rpc], b""));
@@ -81,7 +86,7 @@ fn as_json_each_record_is_a_line_and_a_summary_is_one_object() {
     let status = must(&["status", "--output", "json", "--addr", &node.rpc], b"");
     let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
     let server = &status["members"][0];
-    assert_eq!([&server["is_leader"], &server["next_offset"]], [&true.into(), &serde_json::Value::from(2)]);
+    assert_eq!([&server["is_leader"], &server["kept_records"]], [&true.into(), &serde_json::Value::from(2)]);
 }
 
 #[test]

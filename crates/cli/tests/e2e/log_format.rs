@@ -40,13 +40,13 @@ fn no_line_contains_the_value_or_the_key_of_a_record_at_any_level() {
         for body in
             [format!(r#"{{"record":{{"value":"{value}"}},"x":1}}"#), format!(r#"{{"record":{{"value":"{SECRET}!"}}}}"#)]
         {
-            assert_eq!(cluster.http(number, "POST", "/v1/records", &body).status, 400);
+            assert_eq!(cluster.http(number, "POST", "/v1/topics/default/records", &body).status, 400);
         }
         must(&["consume", "--addr", addr(number)], b"");
-        assert_eq!(cluster.http(number, "GET", "/v1/records?offset=0", "").status, 200);
+        assert_eq!(cluster.http(number, "GET", "/v1/topics/default/records?offset=0", "").status, 200);
     }
     // All nodes have applied the records.
-    let last = |number| cluster.http(number, "GET", "/v1/records?offset=5&wait_ms=10000", "").status;
+    let last = |number| cluster.http(number, "GET", "/v1/topics/default/records?offset=5&wait_ms=10000", "").status;
     within(SOON, || (0..3).all(|number| last(number) == 200).then_some(()));
 
     let logged = cluster.stderr();

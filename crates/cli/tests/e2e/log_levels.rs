@@ -40,3 +40,16 @@ fn all_nodes_change_together() {
     assert_eq!(addrs, [0, 1, 2].map(|number| cluster.text(number, "rpc_addr")));
     assert!(changed.iter().all(|node| node["filter"].as_str().unwrap().contains("seedlog_raft=debug")), "{changed:?}");
 }
+
+#[test]
+fn the_levels_of_all_changes_together_have_a_limit() {
+    let node = Node::start_with(&[]);
+    let set = |letter: &str, level: &str| {
+        node.curl("PUT", "/v1/log-level", &format!(r#"{{"levels":["{}={level}"]}}"#, letter.repeat(1500)))
+    };
+    assert_eq!([set("a", "info").status, set("b", "info").status], [200, 200]);
+    let refused = set("c", "info");
+    assert!(refused.status == 400 && refused.body.contains("the limit is 4096"), "{refused:?}");
+    let changed = set("a", "debug");
+    assert!(changed.body.contains("aaa=debug") && !changed.body.contains("ccc"), "{changed:?}");
+}

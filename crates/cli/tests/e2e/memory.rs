@@ -73,14 +73,14 @@ async fn writers_wait_for_a_slow_disk_or_are_refused_and_nothing_of_them_is_writ
     std::fs::write(small.dir.path().join(small.node.pid().to_string()), "").unwrap();
     let written = write_at_once(&small.node.rpc, 120).await;
     assert!(written > 8, "only {written}: those that waited got no memory");
-    assert_eq!(crate::preloaded::json_of(&small.node, &["topic", "describe", "default"])["next_offset"], written);
+    assert_eq!(Metrics::of(&small.node.http).unwrap().get("appended_records_total"), written as f64);
     small.holds_after(1.0, "memory_refusals_total");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
     let small = Small::start();
-    let head = b"POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8000000\r\n\r\n";
+    let head = b"POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8000000\r\n\r\n";
     let _held = hold(&small.node.http, 1, &[&head[..], &[b' '; 20_000]].concat());
     small.holds_after(16e6, "request_memory_bytes");
     assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
@@ -91,7 +91,7 @@ async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
 async fn readers_that_do_not_read_are_closed() {
     let small = Small::start();
     assert_eq!(write_at_once(&small.node.rpc, 8).await, 8);
-    let _held = hold(&small.node.http, 50, b"GET /v1/tail?offset=0 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    let _held = hold(&small.node.http, 50, b"GET /v1/topics/default/tail?offset=0 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     small.holds_after(25.0, "memory_connections_total");
 }
 

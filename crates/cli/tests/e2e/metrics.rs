@@ -49,7 +49,7 @@ fn a_node_shows_its_position_and_the_bytes_that_a_scrub_has_read() {
     must(&["produce", "--addr", &node.rpc], b"a record\nand another\n");
     must(&["node", "scrub", "--addr", &node.rpc], b"");
     let seen = Metrics::of(&node.http).expect("it is there");
-    assert_eq!(["ready", "is_leader", "next_offset", "tail_lost"].map(|name| seen.get(name)), [1.0, 1.0, 2.0, 0.0]);
+    assert_eq!(["ready", "is_leader", "kept_records", "tail_lost"].map(|name| seen.get(name)), [1.0, 1.0, 2.0, 0.0]);
     assert!(seen.get("scrub_passes_total") >= 1.0 && seen.get("scrubbed_bytes_total") > 0.0, "{seen:?}");
 }
 

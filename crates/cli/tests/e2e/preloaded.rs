@@ -30,6 +30,11 @@ pub fn json_of(node: &Node, args: &[&str]) -> Value {
     serde_json::from_slice(&must(&[args, &["--output", "json", "--addr", &node.rpc]].concat(), b"")).unwrap()
 }
 
+/// The only partition of the topic `default`, as `topic describe` shows it.
+pub fn partition_of(node: &Node) -> Value {
+    json_of(node, &["topic", "describe", "default"])["partitions"][0].take()
+}
+
 /// Compiles a library for `LD_PRELOAD`.
 pub fn compile(dir: &Path, library: &str) -> PathBuf {
     let (source, object) = (dir.join("preloaded.c"), dir.join("preloaded.so"));

@@ -27,7 +27,7 @@ fn a_read_only_directory_is_refused_by_a_node_and_checked_by_verify() {
         assert!(stderr.contains(&format!("data directory: cannot {what} {dir}: ")), "{stderr}");
         assert!(stderr.contains("Read-only file system") && stderr.contains("mount it for writing, or "), "{stderr}");
     }
-    assert!(text(&must(&["node", "verify", shown], b"")).contains("record offsets 0..1"));
+    assert!(text(&must(&["node", "verify", shown], b"")).contains(", 1 record"));
 
     remount("rw");
     let mut node = Node::agent(&["--data-dir", shown], &[]);

@@ -8,10 +8,13 @@ use serde_json::{Value, json};
 
 /// The record at `offset` without its position. The node decodes it for HTTP, and the command decodes it itself.
 fn read(node: &Node, offset: usize) -> Value {
-    let by_http = node.curl("GET", &format!("/v1/records?offset={offset}&values=text"), "").body;
+    let by_http = node.curl("GET", &format!("/v1/topics/default/records?offset={offset}&values=text"), "").body;
     let mut record = json_of(node, &["consume", "--from", &offset.to_string(), "-n", "1"]);
     assert_eq!(serde_json::from_str::<Value>(&by_http).unwrap()["records"][0], record);
-    record.as_object_mut().unwrap().retain(|name, _| !["offset", "term", "append_time_ms"].contains(&name.as_str()));
+    record
+        .as_object_mut()
+        .unwrap()
+        .retain(|name, _| !["partition", "offset", "term", "append_time_ms"].contains(&name.as_str()));
     record
 }
 
@@ -24,7 +27,7 @@ fn null_and_empty_stay_apart_with_each_codec() {
         json!({"value": null, "key_text": "", "timestamp_ms": 5}),
         json!({"value_text": "", "timestamp_ms": 0}),
     ];
-    assert_eq!(node.curl("POST", "/v1/records", &json!({"records": records}).to_string()).status, 200);
+    assert_eq!(node.curl("POST", "/v1/topics/default/records", &json!({"records": records}).to_string()).status, 200);
     let lines = must(&["consume", "--output", "json", "--addr", &node.rpc], b"");
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
         must(&["produce", "--json", "-z", codec, "--addr", &node.rpc], &lines);

@@ -49,10 +49,10 @@ fn leader_of_three(asked: usize) -> usize {
     NAMES.iter().position(|name| leader["name"] == *name).unwrap()
 }
 
-/// The end of this node's log.
-fn next_offset(number: usize) -> Option<u64> {
+/// The records that this node has, in all topics.
+fn kept_records(number: usize) -> Option<u64> {
     let status = json(&["status", "--addr", &rpc(number)])?;
-    status["members"].as_array()?.iter().find(|member| member["name"] == NAMES[number])?["next_offset"].as_u64()
+    status["members"].as_array()?.iter().find(|member| member["name"] == NAMES[number])?["kept_records"].as_u64()
 }
 
 /// The content of all files below `dir`.
@@ -80,9 +80,17 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
     let leader = leader_of_three(0);
     let (lost, last) = ((leader + 1) % 3, (leader + 2) % 3);
 
-    // The load goes on until the cluster is gone.
     let addrs = (0..3).map(rpc).collect::<Vec<_>>().join(",");
-    let produce = ["produce", "--producer-id", "drill", "--timeout", "2s", "--output", "json", "--addr", &addrs];
+    let import = |lines: &str| {
+        let file = dir.path().join("lines");
+        std::fs::write(&file, lines).unwrap();
+        must(&["produce", "-t", "import", "--resume", file.to_str().unwrap(), "--addr", &addrs], b"");
+        assert_eq!(text(&must(&["consume", "-t", "import", "--addr", &addrs], b"")), lines);
+    };
+    import("before\n");
+
+    // The load goes on until the cluster is gone.
+    let produce = ["produce", "--timeout", "2s", "--output", "json", "--addr", &addrs];
     let mut producer =
         seedlog(&produce).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut input = producer.stdin.take().unwrap();
@@ -93,7 +101,7 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
         });
         fed.count() as u64
     });
-    let some_more = |than: u64| within(SOON, || next_offset(last).filter(|next| *next > than + 200));
+    let some_more = |than: u64| within(SOON, || kept_records(last).filter(|next| *next > than + 200));
     let before = some_more(0);
     nodes[lost].take().unwrap().lose();
     // From now on, a majority is the leader and the last node.
@@ -117,21 +125,22 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
     assert!(text(&asked.stderr).contains("to go on without a question, use --yes"), "{asked:?}");
     let recovered = run(&[&recover[..], &["--yes", "--output", "json"]].concat(), b"");
     let (said, shown) = (text(&recovered.stderr), serde_json::from_slice::<Value>(&recovered.stdout).unwrap());
-    let next = shown["survivor"]["next_offset"].as_u64().unwrap();
+    let next = shown["survivor"]["topics"][0]["partitions"][0]["next_offset"].as_u64().unwrap();
     assert!(next >= acked, "{acked} records acknowledged, and {shown}");
-    assert!(said.contains(&format!("LOST: records from offset {next} on, if there were any.")), "{said}");
+    assert!(said.contains(&format!("default  0          0..{next}\nimport   0          0..1\n")), "{said}");
+    assert!(said.contains("LOST: later records and changes of topics, if there were any."), "{said}");
     assert_eq!(files(&old), kept, "the old directory is unchanged");
     assert_eq!(run(&[&recover[..], &["--yes"]].concat(), b"").status.code(), Some(2), "the new one is taken");
 
-    // The other two nodes start with empty disks, and the producer sends its input again.
+    // The other two nodes start with empty disks, and the producers send what the new cluster lacks.
     nodes[last] = Some(start(last, &new));
     for number in [leader, lost] {
         nodes[number] = Some(start(number, &data_dir(&format!("{}-again", NAMES[number]))));
     }
     assert_eq!(leader_of_three(leader), last);
     let input: String = (0..lines).map(line).collect();
-    let again: Value = serde_json::from_slice(&must(&produce, input.as_bytes())).unwrap();
-    assert_eq!((&again["acked"], &again["repeated"]), (&lines.into(), &next.into()));
+    must(&["produce", "--addr", &addrs], (next..lines).map(line).collect::<String>().as_bytes());
+    import("before\nafter\n");
     for (number, name) in NAMES.iter().enumerate() {
         let consumed = within(SOON, || {
             let consumed = must(&["consume", "--addr", &rpc(number)], b"");

@@ -2,7 +2,7 @@
 
 use crate::cluster::within;
 use crate::node::{Node, SOON, must};
-use crate::preloaded::{Preloaded, compile, json_of};
+use crate::preloaded::{Preloaded, compile, json_of, partition_of};
 use serde_json::{Value, json};
 
 fn start(dir: &tempfile::TempDir, environment: &[(&str, &str)]) -> Node {
@@ -13,24 +13,30 @@ fn start(dir: &tempfile::TempDir, environment: &[(&str, &str)]) -> Node {
 /// Sends a record of 200 kB, and returns the status of the answer.
 fn append_at(node: &Node, offset: u64) -> u16 {
     let body = json!({"record": {"value_text": "x".repeat(200_000)}, "expected_offset": offset});
-    node.curl("POST", "/v1/records", &body.to_string()).status
+    node.curl("POST", "/v1/topics/default/records", &body.to_string()).status
 }
 
 #[test]
 fn refused_batches_leave_the_disk_without_a_further_trim_and_a_read_does_not_pass_through_them() {
     let dir = tempfile::tempdir().unwrap();
-    let node = start(&dir, &[]);
+    let node = start(&dir, &[("SEEDLOG_SCRUB_RATE", "0")]);
     let refuse = || (0..20).for_each(|_| assert_eq!(append_at(&node, 99), 409));
     must(&["produce", "--addr", &node.rpc], b"a\n");
     refuse();
     must(&["produce", "--addr", &node.rpc], b"b\n");
-    let read: Value = serde_json::from_str(&node.curl("GET", "/v1/records?offset=0", "").body).unwrap();
-    assert_eq!(read["next_offset"], 1);
+    let bytes_read = || {
+        let counters = std::fs::read_to_string(format!("/proc/{}/io", node.pid())).unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse::<u64>().unwrap()
+    };
+    let before = bytes_read();
+    let read: Value = serde_json::from_str(&node.curl("GET", "/v1/topics/default/records?offset=0", "").body).unwrap();
+    assert_eq!(read["next_offset"], 2);
+    assert!(bytes_read() - before < 200_000, "the node has read a refused batch");
     assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"a\nb\n");
 
     json_of(&node, &["topic", "trim", "default", "2", "--yes"]);
     refuse();
-    within(SOON, || (json_of(&node, &["topic", "describe", "default"])["segments"] == 1).then_some(()));
+    within(SOON, || (json_of(&node, &["topic", "list"])["segments"] == 1).then_some(()));
 }
 
 #[test]
@@ -38,7 +44,7 @@ fn a_trim_of_all_records_frees_the_newest_segment() {
     let node = Node::start_with(&[]);
     (0..10).for_each(|offset| assert_eq!(append_at(&node, offset), 200));
     json_of(&node, &["topic", "trim", "default", "10", "--yes"]);
-    assert!(json_of(&node, &["topic", "describe", "default"])["bytes"].as_u64().unwrap() < 300_000);
+    assert!(json_of(&node, &["topic", "list"])["bytes"].as_u64().unwrap() < 300_000);
     assert_eq!(append_at(&node, 10), 200);
 }
 
@@ -57,9 +63,7 @@ fn a_size_limit_counts_only_accepted_records() {
     (0..30).for_each(|offset| assert_eq!(append_at(&node, offset), 200));
     (0..30).for_each(|_| assert_eq!(append_at(&node, 99), 409));
     json_of(&node, &["topic", "set", "default", "--max-bytes", "4MiB", "--yes"]);
-    let first = within(SOON, || {
-        json_of(&node, &["topic", "describe", "default"])["first_offset"].as_u64().filter(|first| *first > 0)
-    });
+    let first = within(SOON, || partition_of(&node)["first_offset"].as_u64().filter(|first| *first > 0));
     // The limit has space for 20 records, and a segment for 5 or 6.
     assert!((10..16).contains(&first), "{first}");
 }
@@ -84,7 +88,7 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
     let cluster = Preloaded::start(dir.path(), NEARLY_FULL, &[]);
     let [leader, one, other] = &cluster.nodes[..] else { unreachable!() };
     let mark = |node: &Node| dir.path().join(node.pid().to_string());
-    let append = || leader.curl("POST", "/v1/records", r#"{"record":{"value_text":"a"}}"#).status;
+    let append = || leader.curl("POST", "/v1/topics/default/records", r#"{"record":{"value_text":"a"}}"#).status;
     std::fs::write(mark(one), "").unwrap();
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").body.contains("DISK_FULL")).then_some(()));
     std::fs::write(mark(other), "").unwrap();
@@ -101,7 +105,7 @@ fn an_age_limit_removes_the_records_of_a_quiet_log() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
     json_of(&node, &["topic", "set", "default", "--max-age", "1s"]);
-    within(SOON, || (json_of(&node, &["topic", "describe", "default"])["first_offset"] == 2).then_some(()));
+    within(SOON, || (partition_of(&node)["first_offset"] == 2).then_some(()));
 }
 
 /// The files of the test may take 56 MiB together, although the file system reports more.

@@ -64,13 +64,16 @@ fn a_leader_whose_disk_stalls_takes_little_memory_says_so_and_hands_over_until_t
     assert!(grown_mib < GROWTH_MIB_MAX, "the leader grew by {grown_mib} MiB");
 
     let said = within(SOON, || Some(readyz(stalled)).filter(|(status, _)| *status == 503)).1;
-    assert!(said.contains("DISK_STALLED") && said.contains("the disk has not finished a write for"), "{said}");
+    assert!(
+        said.contains("DISK_STALLED") && said.contains("the disk has not finished a read or a write for"),
+        "{said}"
+    );
     let successor = within(SOON, || cluster.leader(other).filter(|leader| leader.rpc != stalled.rpc));
     must(&["produce", "--addr", &successor.rpc], b"meanwhile\n");
     // The command `produce` would find the new leader.
     let refused = stalled.curl("POST", "/", r#"{"record":{"value":"YQ=="}}"#);
     assert_eq!(refused.status, 503, "{}", refused.body);
-    assert!(refused.body.contains("the disk has not finished a write for"), "{}", refused.body);
+    assert!(refused.body.contains("the disk has not finished a read or a write for"), "{}", refused.body);
     let members = members(&stalled.rpc);
     let own = members.iter().find(|member| member["rpc_addr"] == stalled.rpc.as_str()).unwrap();
     assert!(own["not_ready"].as_str().unwrap().starts_with("the disk has not finished"), "{own}");

@@ -23,19 +23,24 @@ fn without_a_terminal_nothing_is_deleted_without_yes() {
         assert!(refused.status.code() == Some(2) && stderr.contains(amount) && stderr.contains("--yes"), "{stderr}");
     }
     let log = json_of(&node, &["topic", "describe", "default"]);
-    assert_eq!((&log["first_offset"], &log["retention"]), (&json!(0), &limits));
+    assert_eq!((&log["records"], &log["retention"]), (&json!(2), &limits["retention"]));
 }
 
 #[test]
 fn a_request_keeps_the_settings_that_it_leaves_out() {
     let node = Node::start_with(&[]);
-    let put =
-        |path, body: Value| serde_json::from_str::<Value>(&node.curl("PUT", path, &body.to_string()).body).unwrap();
-    put("/v1/fence", json!({"token": 1, "required": true}));
-    assert_eq!(put("/v1/fence", json!({"token": 2})), json!({"token": 2, "required": true}));
-    put("/v1/retention", json!({"age_ms_max": 60_000}));
-    assert_eq!(put("/v1/retention", json!({"bytes_max": 9})), json!({"bytes_max": 9, "age_ms_max": 60_000}));
-    assert_eq!(put("/v1/retention", json!({"age_ms_max": 0})), json!({"bytes_max": 9, "age_ms_max": 0}));
+    for (change, wanted) in [
+        (json!({"fencing_token": 1, "token_required": true}), json!([1, true, 0, 0])),
+        (json!({"fencing_token": 2}), json!([2, true, 0, 0])),
+        (json!({"age_ms_max": 60_000}), json!([2, true, 60_000, 0])),
+        (json!({"bytes_max": 9}), json!([2, true, 60_000, 9])),
+        (json!({"age_ms_max": 0}), json!([2, true, 0, 9])),
+    ] {
+        let topic: Value =
+            serde_json::from_str(&node.curl("PATCH", "/v1/topics/default", &change.to_string()).body).unwrap();
+        let settings = ["fencing_token", "token_required", "age_ms_max", "bytes_max"].map(|name| &topic[name]);
+        assert_eq!(json!(settings), wanted, "after {change}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `/v1/tail`: server-sent events, also with a slow reader and when the node stops.
+//! `/v1/topics/default/tail`: server-sent events, also with a slow reader and when the node stops.
 
 use crate::node::{Answer, Node, SOON, text};
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ impl Events {
     fn open(node: &Node, query: &str, header: &str) -> Events {
         let mut socket = TcpStream::connect(&node.http).unwrap();
         socket.set_read_timeout(Some(SOON)).unwrap();
-        write!(socket, "GET /v1/tail?{query} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n").unwrap();
+        write!(socket, "GET /v1/topics/default/tail?{query} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n").unwrap();
         let mut socket = BufReader::new(socket);
         let lines = socket.by_ref().lines().map(Result::unwrap);
         let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
@@ -86,7 +86,7 @@ impl Events {
 
 fn produce(node: &Node, value: &str) {
     let body = json!({"record": {"value_text": value}});
-    assert_eq!(node.curl("POST", "/v1/records", &body.to_string()).status, 200);
+    assert_eq!(node.curl("POST", "/v1/topics/default/records", &body.to_string()).status, 200);
 }
 
 #[test]
@@ -103,7 +103,8 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
 
     produce(&node, "c");
     let last_event = format!("Last-{}\r\n", Events::open(&node, "offset=1", "").line().replace("id:", "Event-ID:"));
-    let request = format!("GET /v1/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}Connection: close\r\n\r\n");
+    let request =
+        format!("GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}Connection: close\r\n\r\n");
     let elsewhere = Node::start_with(&[]).http(request.as_bytes());
     assert_eq!((elsewhere.status, elsewhere.error()["reason"].as_str()), (412, Some("OTHER_CLUSTER")));
     let mut again = Events::open(&node, "values=text", &last_event);
@@ -114,7 +115,8 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
     assert_eq!(later.next().data["value"], "ZA==");
     assert_eq!(again.next().id, Some(3));
 
-    let head = "GET /v1/tail HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: last\r\nConnection: close\r\n\r\n";
+    let head =
+        "GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: last\r\nConnection: close\r\n\r\n";
     let refused = node.http(head.as_bytes());
     assert_eq!((refused.status, refused.error()["name"].as_str()), (400, Some("Last-Event-ID")));
 }
@@ -143,14 +145,17 @@ fn a_reader_that_does_not_read_pins_no_memory_and_is_told_when_a_trim_overtakes_
     let resident_before = resident_bytes(&node);
     // Far more than sockets and buffers can hold: 96 MiB, and a third more as base64.
     while produced < 1536 {
-        assert_eq!(node.curl("POST", "/v1/records", &batch).status, 200);
+        assert_eq!(node.curl("POST", "/v1/topics/default/records", &batch).status, 200);
         produced += 32;
     }
     let grown = resident_bytes(&node).saturating_sub(resident_before);
     // A node may always use 16 MiB for the newest entries and 32 MiB for requests in progress. One run on a busy machine
     // measured 65 MiB; the cause of the difference is not known. Unread records would take at least 96 MiB.
     assert!(grown < 80 << 20, "{grown} bytes more for a client that does not read");
-    assert_eq!(node.curl("POST", "/v1/trim", &json!({"first_offset": produced}).to_string()).status, 200);
+    assert_eq!(
+        node.curl("POST", "/v1/topics/default/trim", &json!({"first_offset": produced}).to_string()).status,
+        200
+    );
 
     let mut seen = 0;
     let last = loop {
@@ -177,7 +182,7 @@ fn a_request_that_is_half_sent_does_not_hold_a_stop() {
     let halves: [&[u8]; 4] = [
         b"",
         b"GET /v1/rec",
-        b"POST /v1/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{\"rec",
+        b"POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{\"rec",
         b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\nGET /",
     ];
     let mut node = Node::start_with(&[]);

@@ -7,8 +7,9 @@ use crate::node::{Answer, Node, run, text};
 fn trim(node: &Node, headers: &str) -> Answer {
     let body = r#"{"first_offset":1}"#;
     let length = body.len();
-    let request =
-        format!("POST /v1/trim HTTP/1.1\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}");
+    let request = format!(
+        "POST /v1/topics/default/trim HTTP/1.1\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    );
     node.http(request.as_bytes())
 }
 

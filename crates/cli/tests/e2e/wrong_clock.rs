@@ -2,7 +2,7 @@
 
 use crate::cluster::within;
 use crate::node::{SOON, must, text};
-use crate::preloaded::{Preloaded, json_of};
+use crate::preloaded::{Preloaded, partition_of};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The wall clock of the chosen process is 30 days ahead.
@@ -35,13 +35,13 @@ fn a_leader_whose_clock_is_a_month_ahead_for_a_moment_deletes_nothing_and_retent
     produce(1);
 
     for node in nodes {
-        assert_eq!(json_of(node, &["topic", "describe", "default"])["first_offset"], 0);
+        assert_eq!(partition_of(node)["first_offset"], 0);
         assert!(text(&must(&["consume", "-n", "1", "--addr", &node.rpc], b"")).starts_with("0 x"));
     }
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let last_ms = json_of(leader, &["topic", "describe", "default"])["last_time_ms"].as_u64().unwrap();
+    let last_ms = partition_of(leader)["last_time_ms"].as_u64().unwrap();
     assert!(last_ms <= now_ms + 60_000, "the log's time is {} ms ahead", last_ms - now_ms);
 
     must(&["topic", "set", "default", "--max-age", "1s", "--yes", "--addr", &nodes[0].rpc], b"");
-    within(SOON, || (json_of(leader, &["topic", "describe", "default"])["first_offset"] != 0).then_some(()));
+    within(SOON, || (partition_of(leader)["first_offset"] != 0).then_some(()));
 }

@@ -2,32 +2,42 @@
 //! failed calls where this cannot write records twice.
 
 mod health;
+mod last_read;
 mod options;
 mod pipeline;
 mod producer;
 mod resolver;
+mod sending;
 mod tail;
+mod topic_tail;
+mod topics;
 mod tries;
 mod view;
 
-pub use options::ClusterOptions;
+pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
-pub use producer::{Delivery, Producer, ProducerOptions};
+pub use producer::{Delivery, Producer};
 pub use tail::ClusterTail;
+pub use topic_tail::{TailError, TopicTail};
 pub(crate) use tries::{PAUSE_LEAST, next_pause};
 
 use crate::client::{Client, Fetch, Produced, Start};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
-use resolver::Resolver;
-use seedlog_api::v1::{DescribeResponse, GetServersResponse, Record};
+use crate::target::Target;
+use resolver::{Picked, Resolver};
+use seedlog_api::v1::{GetServersResponse, Record};
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::BadAddress;
 use seedlog_trace::Context;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tries::Tries;
+
+/// [`Cluster::produce`] keeps the producers of so many topics. Each has a stream, and a server limits their number.
+const PRODUCERS_MAX: usize = 512;
 
 /// A client of a cluster. Clones share the connections.
 ///
@@ -38,8 +48,9 @@ pub struct Cluster {
     options: ClusterOptions,
     /// The span to which the calls belong.
     trace: Option<Context>,
-    /// Sends the records of [`Cluster::produce`]. The first call starts it.
-    producer: Arc<Mutex<Option<Arc<Producer>>>>,
+    target: Target,
+    /// They send the records of [`Cluster::produce`]. The first call for a topic starts its producer.
+    producers: Arc<Mutex<BTreeMap<Target, Arc<Producer>>>>,
 }
 
 impl Cluster {
@@ -60,13 +71,29 @@ impl Cluster {
     ) -> Result<Cluster, BadAddress> {
         let seeds = seeds.into_iter().map(|seed| seed.as_ref().to_owned()).collect();
         let resolver = Arc::new(Resolver::start(seeds, options.clone())?);
-        Ok(Cluster { resolver, options, trace: None, producer: Arc::default() })
+        Ok(Cluster { resolver, options, trace: None, target: Target::default(), producers: Arc::default() })
     }
 
     /// The same cluster, whose calls belong to a span of the application: the servers add their steps to its trace. For
     /// tails and producers see [`Client::within`].
     pub fn within(&self, span: Option<Context>) -> Cluster {
         Cluster { trace: span, ..self.clone() }
+    }
+
+    /// The same client for the topic `name`, without a partition and without a topic id.
+    pub fn topic(&self, name: &str) -> Cluster {
+        Cluster { target: Target::named(name), ..self.clone() }
+    }
+
+    /// The same client for one partition of its topic. Reads and conditions need this if the topic has several.
+    pub fn partition(&self, number: u32) -> Cluster {
+        Cluster { target: Target { partition: Some(number), ..self.target.clone() }, ..self.clone() }
+    }
+
+    /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
+    /// with this id is deleted, also if a new topic has its name. A server then reads without a question to the leader.
+    pub fn topic_id(&self, id: u32) -> Cluster {
+        Cluster { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
     }
 
     /// Waits until the client knows the leader.
@@ -79,29 +106,32 @@ impl Cluster {
 
     /// Appends a record, exactly once. Returns when the record is on the disks of a majority.
     ///
-    /// Calls from many tasks are fast: all calls of this client and its clones share one stream to the leader, on which
-    /// the next records do not wait for the answers to earlier ones. If the returned future is dropped, the record may
-    /// still be appended.
+    /// Calls from many tasks are fast: all calls of this client and its clones share one [`Producer`] for each topic,
+    /// which chooses the partition. If the returned future is dropped, the record may still be appended.
     ///
     /// # Errors
     /// [`Error::outcome`] tells whether the record may be in the log.
     pub async fn produce(&self, record: Record) -> Result<Delivered, Error> {
-        self.shared_producer().send_within(record, self.trace.clone()).await?.await
+        self.shared_producer().send_within(self.target.partition, record, self.trace.clone().map(Box::new)).await?.await
     }
 
-    /// The producer of all calls of [`Cluster::produce`]. A producer ends if its log is fenced, and the next call then needs
-    /// a new one.
+    /// The producer of all calls of [`Cluster::produce`] for this topic. A producer ends if its topic is fenced or
+    /// deleted, and the next call then needs a new one.
     fn shared_producer(&self) -> Arc<Producer> {
-        let mut producer = self.producer.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*producer {
-            Some(running) if !running.has_ended() => running.clone(),
-            _ => {
-                let ClusterOptions { call_timeout, try_max, .. } = self.options;
-                let delivery_timeout = if call_timeout.is_zero() { try_max } else { call_timeout };
-                let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
-                producer.insert(Arc::new(Producer::start(self.resolver.clone(), None, options))).clone()
-            }
+        let topic = Target { partition: None, ..self.target.clone() };
+        let mut producers = self.producers.lock().unwrap_or_else(PoisonError::into_inner);
+        match producers.get(&topic) {
+            Some(running) if !running.has_ended() => return running.clone(),
+            // A dropped producer still sends the records that it has.
+            None if producers.len() >= PRODUCERS_MAX => drop(producers.pop_last()),
+            _ => {}
         }
+        let ClusterOptions { call_timeout, try_max, .. } = self.options;
+        let delivery_timeout = if call_timeout.is_zero() { try_max } else { call_timeout };
+        let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
+        let producer = Arc::new(Producer::start(self.resolver.clone(), topic.clone(), None, options));
+        producers.insert(topic, producer.clone());
+        producer
     }
 
     /// Appends `records` as one atomic batch. Returns when the records are on the disks of a majority.
@@ -119,15 +149,23 @@ impl Cluster {
     /// # Errors
     /// Those of [`Cluster::produce_batch`], and one for each condition.
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
-        let repeatable = conditions.producer.is_some();
+        let records = &records;
+        let call = |client: Client| async move { client.produce_if(records.clone(), conditions).await };
+        self.write(call, conditions.producer.is_some()).await
+    }
+
+    /// Calls the leader. Repeats a try with an unknown outcome only if the call is `repeatable`.
+    async fn write<T, F>(&self, call: impl Fn(Client) -> F, repeatable: bool) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         let mut tries = Tries::new(self.options.call_timeout);
         loop {
             let picked = self.resolver.for_produce(tries.deadline).await.map_err(|error| tries.gave_up(error))?;
-            let client = picked.client.within(self.trace.clone());
-            let error = match tries.within(client.produce_if(records.clone(), conditions)).await {
-                Ok(produced) => {
+            let error = match tries.within(Box::pin(call(self.bound(picked.client)))).await {
+                Ok(answer) => {
                     self.resolver.answered(&picked.address);
-                    return Ok(produced);
+                    return Ok(answer);
                 }
                 Err(error) => error,
             };
@@ -167,26 +205,31 @@ impl Cluster {
         Ok(self.offsets().await?.end)
     }
 
-    /// The offsets of the records that the log has now, as the leader knows them.
+    /// The offsets of the records that the partition has now, as the leader knows them.
     ///
     /// # Errors
     /// If no server answers.
     pub async fn offsets(&self) -> Result<Range<u64>, Error> {
-        // No log is this long, so the answer is an error with the valid offsets.
+        // No partition is this long, so the answer is an error with the valid offsets.
         match self.consume(u64::MAX).await {
             Ok(_) => Err(Error::BadAnswer { what: "a record at an impossible offset" }),
             Err(error) => error.out_of_range().ok_or(error),
         }
     }
 
-    /// Reads all records from `start` on, and then new records. Goes on if a server fails: see [`ClusterTail`].
+    /// Reads one partition from `start` on, and then its new records. Goes on if a server fails: see [`ClusterTail`].
     pub fn tail(&self, start: Start) -> ClusterTail {
         ClusterTail::new(self.clone(), start)
     }
 
+    /// Like [`Cluster::tail`], for all partitions of the topic: see [`TopicTail`]. `start` applies to each partition.
+    pub fn topic_tail(&self, start: Start) -> TopicTail {
+        TopicTail::new(self.clone(), start)
+    }
+
     /// Creates a producer that appends each record exactly once, many at a time: see [`Producer`].
     pub fn producer(&self, options: ProducerOptions) -> Producer {
-        Producer::start(self.resolver.clone(), self.trace.clone(), options)
+        Producer::start(self.resolver.clone(), self.target.clone(), self.trace.clone(), options)
     }
 
     /// The servers of the cluster, and the non-members that the asked server knows by gossip.
@@ -197,23 +240,58 @@ impl Cluster {
         self.read(|client| async move { client.members().await }, Duration::ZERO).await
     }
 
-    /// Returns the offsets, the size and the settings of the log, and in `producer` what the log knows about the
-    /// producer with this id.
-    ///
-    /// # Errors
-    /// If no server answers.
-    pub async fn describe_with_producer(&self, id: &str) -> Result<DescribeResponse, Error> {
-        self.read(|client| async move { client.describe_with_producer(id).await }, Duration::ZERO).await
+    pub(crate) fn id(&self) -> Option<String> {
+        self.resolver.cluster_id()
+    }
+
+    pub(crate) fn replaced_by(&self) -> Option<String> {
+        self.resolver.replaced_by()
+    }
+
+    fn bound(&self, client: Client) -> Client {
+        client.within(self.trace.clone()).with_target(self.target.clone())
+    }
+
+    /// Makes one try at a server for reads.
+    pub(crate) async fn read_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let Picked { address, client } = self.resolver.for_consume(clock::now() + self.options.call_timeout).await?;
+        self.resolver.noted(&address, call(self.bound(client)).await)
+    }
+
+    /// Makes one try at a server for writes.
+    pub(crate) async fn write_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let Picked { address, client } = self.resolver.for_produce(clock::now() + self.options.call_timeout).await?;
+        self.resolver.noted(&address, call(self.bound(client)).await)
     }
 
     async fn read<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let mut tries = Tries::new(self.options.call_timeout + wait);
+        self.ask(call, wait, false).await
+    }
+
+    /// Repeats a call that does no harm twice. `at_leader`: the leader gets the first try, and otherwise a follower.
+    async fn ask<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration, at_leader: bool) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        // A server's reason tells the caller more than the silence of the next server.
+        let mut not_ready = None;
+        let timeout = self.options.call_timeout;
+        let mut tries = Tries::new(if timeout.is_zero() { timeout } else { timeout + wait });
         loop {
-            let picked = self.resolver.for_consume(tries.deadline).await?;
-            match tries.within(call(picked.client.within(self.trace.clone()))).await {
+            let picked = match at_leader {
+                true => self.resolver.for_produce(tries.deadline).await?,
+                false => self.resolver.for_consume(tries.deadline).await?,
+            };
+            match tries.within(Box::pin(call(self.bound(picked.client)))).await {
                 Ok(answer) => {
                     self.resolver.answered(&picked.address);
                     return Ok(answer);
@@ -222,7 +300,10 @@ impl Cluster {
                 Err(error) => {
                     self.resolver.failed(&picked.address);
                     if !tries.again(&self.resolver).await {
-                        return Err(error);
+                        return Err(not_ready.filter(|_| !matches!(error, Error::Server(_))).unwrap_or(error));
+                    }
+                    if matches!(error, Error::Server(seedlog_api::ApiError::NotReady { .. })) {
+                        not_ready = Some(error);
                     }
                 }
             }

@@ -1,129 +1,104 @@
-//! The records of a producer without a final result: queued, or in batches. This module does no I/O and reads no clock.
-//!
-//! A record never changes its sequence, and a batch never changes its records. So the log recognises a late copy of an
-//! earlier request.
+//! The records of a producer without a final result, in one queue for each partition. All queues share one stream.
+//! This module does no I/O and reads no clock.
 
+mod batch;
+mod queue;
+mod route;
+
+pub use batch::Delivered;
+pub(super) use batch::{Caller, Entry, Settled};
+
+use super::options::{BATCH_RECORDS_MAX, ProducerOptions, REQUESTS_MAX};
 use crate::client::Produced;
+use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
+use batch::Results;
+use queue::Queue;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Record;
-use seedlog_runtime::buggify;
+use seedlog_records::{IN_FLIGHT_MAX, ProducerSequence};
 use seedlog_runtime::clock::Instant;
 use seedlog_trace::Context;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::Semaphore;
 
-/// Batches that are not full are sent only while fewer than this many batches are unanswered. Otherwise new records
-/// gather in the queue.
+/// A batch that is not full is sent only while fewer than this many batches of its partition are unanswered. Otherwise
+/// new records gather in it. The batches of records without a key count together, as if they had one partition.
 const PARTIAL_MAX: usize = 2;
-
-/// The place of a record in the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Delivered {
-    pub offset: u64,
-    /// The log already had the record: an earlier try had succeeded, or an earlier run of this producer sent the
-    /// record.
-    pub repeated: bool,
-}
-
-/// The final result of a record.
-pub(super) type Settled = Result<Delivered, Error>;
-
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
-    pub batch_records_max: usize,
-    pub batch_bytes_max: usize,
-    /// Maximum number of unanswered batches.
-    pub in_flight_max: usize,
-    /// How long a record is tried. Without `continue_on_error`: how long the producer goes on without an
-    /// acknowledgement.
-    pub delivery_timeout: Duration,
-    /// Records after a failed record are still sent.
-    pub continue_on_error: bool,
-    /// See [`ProducerOptions::resumes`](super::ProducerOptions::resumes).
-    pub resumes: bool,
-    /// The producer's id is its own, so that no earlier run can have sent its records.
-    pub generated_id: bool,
-}
 
 #[derive(Debug)]
 pub(super) struct Pipeline {
-    limits: Limits,
-    next_sequence: u64,
-    queued: VecDeque<Entry>,
-    queued_bytes: usize,
-    /// The batches, in the order of their sequences.
-    open: VecDeque<Batch>,
-    /// How many of `open`, from the front, were sent over the current stream.
-    sent: usize,
-    /// The next batch was given to the stream and is not sent yet.
-    handed: bool,
-    /// Sequences before the next new batch will never be sent.
-    gap: bool,
-    /// The log has none of the unanswered records before this offset.
-    known_end: u64,
+    options: ProducerOptions,
+    batch_bytes_max: usize,
+    /// How far the deadlines of the records in a batch may differ.
+    deadline_spread: Duration,
+    /// The registered id, for queues that begin anew.
+    id: Option<u64>,
+    /// By partition. Empty until the topic is described.
+    queues: Vec<Queue>,
+    /// The records that wait for a description of the topic.
+    unrouted: VecDeque<Entry>,
+    /// The partition for records without a key.
+    sticky: u32,
+    /// The partitions with batches to send, and the one whose turn is next.
+    unsent: BTreeSet<u32>,
+    turn: u32,
+    /// The unanswered requests of the stream, in their order.
+    in_flight: VecDeque<InFlight>,
+    /// The log has refused a batch. Nothing is sent until all answers are there, so that no batch stays in doubt.
+    is_draining: bool,
+    /// Batches without callers do not count for the buffer. No new batch is sent while one exists, which bounds them.
+    has_abandoned: bool,
+    results: Results,
     /// Without `continue_on_error`: a failure after this time ends the producer. Each acknowledgement extends the time.
     due: Instant,
     /// Why the producer accepts no more records.
     ended: Option<Error>,
     /// What a server said since the last acknowledgement about the missing majority.
     not_ready: Option<Error>,
-    /// The first failure of a record since the last [`Pipeline::take_failure`].
-    failure: Option<Error>,
 }
 
 #[derive(Debug)]
-struct Entry {
-    record: Record,
-    bytes: usize,
-    deadline: Instant,
-    /// The span of the call, if it has one.
-    trace: Option<Box<Context>>,
-    settled: oneshot::Sender<Settled>,
-    /// The record's share of the buffer, free when the entry is dropped.
-    _memory: OwnedSemaphorePermit,
-}
-
-#[derive(Debug)]
-struct Batch {
-    sequence: u64,
-    gap_allowed: bool,
-    /// [`Pipeline::known_end`] when the batch was last sent.
-    known_end: u64,
-    /// The batch was sent over a stream that ended before the answer.
-    maybe_written: bool,
-    entries: Vec<Entry>,
+struct InFlight {
+    partition: u32,
+    was_first: bool,
+    is_sticky: bool,
 }
 
 /// A batch for the stream.
 #[derive(Debug, Clone)]
 pub(super) struct Request {
-    pub records: Vec<Record>,
+    pub partition: u32,
+    pub records: Arc<Vec<Record>>,
+    pub conditions: Conditions,
     /// The span of the first record.
     pub trace: Option<Context>,
-    pub sequence: u64,
-    pub gap_allowed: bool,
-    pub known_end: u64,
 }
 
 impl Pipeline {
-    /// With `gap`, the log may lack sequences before the first one. The log has none of the records before `known_end`.
-    pub fn new(limits: Limits, first_sequence: u64, gap: bool, known_end: u64, now: Instant) -> Pipeline {
+    /// `memory` gets the permits of each record back. `random` decides where records without a key begin.
+    pub fn new(mut options: ProducerOptions, memory: Arc<Semaphore>, random: u32, now: Instant) -> Pipeline {
+        options.batch_records_max = options.batch_records_max.clamp(1, BATCH_RECORDS_MAX);
+        options.continue_on_error &= options.expected_offset.is_none() && options.resume.is_none();
         Pipeline {
-            limits,
-            next_sequence: first_sequence,
-            queued: VecDeque::new(),
-            queued_bytes: 0,
-            open: VecDeque::new(),
-            sent: 0,
-            handed: false,
-            gap,
-            known_end,
+            batch_bytes_max: 0,
+            deadline_spread: options.delivery_timeout / 10,
+            id: options.resume.as_ref().map(|resume| resume.producer_id),
+            options,
+            queues: Vec::new(),
+            unrouted: VecDeque::new(),
+            sticky: random,
+            unsent: BTreeSet::new(),
+            turn: 0,
+            in_flight: VecDeque::new(),
+            is_draining: false,
+            has_abandoned: false,
+            results: Results { memory, unsettled: 0, failure: None },
             due: now,
             ended: None,
             not_ready: None,
-            failure: None,
         }
     }
 
@@ -132,239 +107,143 @@ impl Pipeline {
         self.ended.as_ref()
     }
 
-    /// Queues a record, which fails at `deadline`. The receiver gets the result.
-    ///
-    /// # Errors
-    /// If the producer has ended.
-    pub fn push(
-        &mut self,
-        record: Record,
-        bytes: usize,
-        deadline: Instant,
-        trace: Option<Context>,
-        memory: OwnedSemaphorePermit,
-    ) -> Result<oneshot::Receiver<Settled>, Error> {
-        if let Some(ended) = &self.ended {
-            return Err(ended.clone());
-        }
-        if self.is_empty() {
-            self.due = deadline;
-        }
-        let (settled, receiver) = oneshot::channel();
-        self.queued.push_back(Entry { record, bytes, deadline, trace: trace.map(Box::new), settled, _memory: memory });
-        self.queued_bytes += bytes;
-        Ok(receiver)
-    }
-
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.queued.is_empty()
+        self.len() == 0
     }
 
     /// The number of records without a result.
     pub fn len(&self) -> usize {
-        self.open.iter().map(|batch| batch.entries.len()).sum::<usize>() + self.queued.len()
+        self.results.unsettled
     }
 
     /// The first failure of a record since the last call.
     pub fn take_failure(&mut self) -> Option<Error> {
-        self.failure.take()
+        self.results.failure.take()
     }
 
-    /// No batch is unanswered, so the producer may change to another stream.
+    /// No request is unanswered, so the producer may change to another stream.
     pub fn is_idle(&self) -> bool {
-        self.open.is_empty()
+        self.in_flight.is_empty()
+    }
+
+    /// Whether records wait for [`Pipeline::described`].
+    pub fn needs_description(&self) -> bool {
+        !self.unrouted.is_empty()
+    }
+
+    /// Whether nothing is sent until [`Pipeline::registered`].
+    pub fn needs_id(&self) -> bool {
+        self.id.is_none()
+    }
+
+    pub fn registered(&mut self, id: u64) {
+        self.id = Some(id);
     }
 
     /// When the oldest record fails that is not in flight. Without `continue_on_error`: when all records fail.
     pub fn next_deadline(&self) -> Option<Instant> {
-        if !self.limits.continue_on_error {
+        if !self.expires() {
             return (!self.is_empty()).then_some(self.due);
         }
-        let waiting = self.open.get(self.in_flight()).and_then(|batch| batch.entries.first());
-        waiting.or_else(|| self.queued.front()).map(|entry| entry.deadline)
+        self.queues.iter().filter_map(Queue::next_deadline).chain(self.unrouted.front().map(|it| it.deadline)).min()
     }
 
-    fn in_flight(&self) -> usize {
-        self.sent + usize::from(self.handed)
-    }
-
-    /// The next batch for the current stream: first the batches that were sent over an earlier stream, then, unless
-    /// `old_only`, new ones. Returns the same batch until [`Pipeline::went_out`].
+    /// The next batch for the stream, which is in flight from now on. The partitions take turns. With `old_only`, only
+    /// batches that were sent before.
     pub fn next(&mut self, old_only: bool) -> Option<Request> {
-        if self.sent == self.open.len() {
-            if old_only {
-                return None;
-            }
-            self.form()?;
+        let id = self.id.filter(|_| !self.is_draining && self.in_flight.len() < REQUESTS_MAX)?;
+        let may_go = |partition: &&u32| {
+            let Queue { batches, sent, .. } = &self.queues[**partition as usize];
+            let batch = &batches[*sent];
+            let sticky = || self.in_flight.iter().filter(|request| request.is_sticky).count();
+            let gathers = *sent >= PARTIAL_MAX || (batch.is_sticky && sticky() >= PARTIAL_MAX);
+            *sent < IN_FLIGHT_MAX
+                && (batch.is_closed || !gathers)
+                && (batch.was_sent || !(old_only || self.has_abandoned))
+        };
+        let partition = *self.unsent.range(self.turn..).chain(self.unsent.range(..self.turn)).find(may_go)?;
+        self.turn = partition + 1;
+        let queue = &mut self.queues[partition as usize];
+        let before: u32 = queue.batches.range(..queue.sent).map(|batch| batch.count()).sum();
+        let conditions = Conditions {
+            producer: Some(queue.position.get_or_insert(ProducerSequence { id, epoch: 0, sequence: 0 }).after(before)),
+            expected_offset: self
+                .options
+                .expected_offset
+                .map(|first| first.saturating_add(queue.written + u64::from(before))),
+            fencing_token: self.options.fencing_token,
+        };
+        if queue.sent + 1 == queue.batches.len() {
+            self.unsent.remove(&partition);
         }
-        let batch = &mut self.open[self.sent];
-        batch.known_end = self.known_end;
-        self.handed = true;
-        let records = batch.entries.iter().map(|entry| entry.record.clone()).collect();
-        let trace = batch.entries.first().and_then(|first| first.trace.as_deref().cloned());
-        let Batch { sequence, gap_allowed, known_end, .. } = *batch;
-        Some(Request { records, trace, sequence, gap_allowed, known_end })
+        let batch = &mut queue.batches[queue.sent];
+        (batch.is_closed, batch.was_sent) = (true, true);
+        self.in_flight.push_back(InFlight { partition, was_first: queue.sent == 0, is_sticky: batch.is_sticky });
+        queue.sent += 1;
+        Some(Request { partition, records: batch.records.clone(), conditions, trace: batch.trace.as_deref().cloned() })
     }
 
-    /// The batch from [`Pipeline::next`] was sent, unless it has failed in the meantime.
-    pub fn went_out(&mut self) {
-        self.sent += usize::from(std::mem::take(&mut self.handed));
-    }
-
-    /// Makes a batch of queued records, if it can be sent now.
-    fn form(&mut self) -> Option<()> {
-        let Limits { mut batch_records_max, batch_bytes_max, in_flight_max, .. } = self.limits;
-        if buggify!("short_batch") {
-            batch_records_max = 1;
-        }
-        let is_full = self.queued.len() >= batch_records_max || self.queued_bytes >= batch_bytes_max;
-        let has_place = self.open.len() < if is_full { in_flight_max } else { in_flight_max.min(PARTIAL_MAX) };
-        if self.queued.is_empty() || !has_place {
-            return None;
-        }
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        while let Some(entry) = self.queued.front()
-            && entries.len() < batch_records_max
-            // A request belongs to one span, so a record with a span begins a batch.
-            && (entries.is_empty() || (entry.trace.is_none() && bytes + entry.bytes <= batch_bytes_max))
-        {
-            bytes += entry.bytes;
-            entries.extend(self.queued.pop_front());
-        }
-        self.queued_bytes -= bytes;
-        let sequence = self.next_sequence;
-        // The server refuses the batch that would exceed the largest number.
-        self.next_sequence = self.next_sequence.saturating_add(entries.len() as u64);
-        let gap_allowed = std::mem::take(&mut self.gap);
-        self.open.push_back(Batch { sequence, gap_allowed, known_end: 0, maybe_written: false, entries });
-        Some(())
-    }
-
-    /// The log has reached this offset. If no batch is unanswered, the next records can only come later.
-    pub fn log_reached(&mut self, log_end: u64) {
-        if self.limits.generated_id && self.open.is_empty() {
-            self.known_end = self.known_end.max(log_end);
+    /// The stream did not take the last batch from [`Pipeline::next`]. [`Pipeline::broken`] must follow.
+    pub fn not_taken(&mut self) {
+        if let Some(InFlight { partition, .. }) = self.in_flight.pop_back() {
+            self.queues[partition as usize].sent -= 1;
         }
     }
 
-    /// The oldest sent batch is in the log.
+    /// Takes the result of the oldest unanswered request.
     ///
     /// # Errors
-    /// If the answer does not fit the batch. The batch stays, with an unknown outcome.
-    pub fn acked(&mut self, produced: Produced, now: Instant) -> Result<(), Error> {
-        let count = self.open.front().filter(|_| self.sent > 0).map(|batch| batch.entries.len());
-        if count != Some(produced.count as usize) {
-            return Err(Error::BadAnswer { what: "an answer for a different number of records" });
+    /// If the producer must leave the stream. [`Pipeline::broken`] must follow.
+    pub fn answered(&mut self, answer: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
+        let request = self.in_flight.pop_front().ok_or(Error::BadAnswer { what: "an answer without a request" })?;
+        match self.queues[request.partition as usize].answer(answer, request.was_first, &mut self.results) {
+            Ok(()) => self.has_abandoned = self.has_abandoned && self.queues.iter().any(Queue::has_abandoned),
+            Err(error) if error.is_passing() || error.outcome() == Outcome::Unknown => return Err(error),
+            Err(_) => self.is_draining = true,
         }
-        self.sent -= 1;
         self.not_ready = None;
-        self.due = now + self.limits.delivery_timeout;
-        // The log has the records of a producer in the order of their sequences.
-        self.known_end = self.known_end.max(produced.first_offset.saturating_add(produced.count.into()));
-        let batch = self.open.pop_front().expect("just seen");
-        for (entry, offset) in batch.entries.into_iter().zip(produced.first_offset..) {
-            // The send fails if the caller has dropped the receiver.
-            _ = entry.settled.send(Ok(Delivered { offset, repeated: produced.repeated }));
+        self.due = now + self.options.delivery_timeout;
+        if self.is_draining && self.is_idle() {
+            self.recover();
         }
-        Ok(())
+        self.ended.clone().map_or(Ok(()), Err)
     }
 
-    /// The stream has ended. `error` is the answer to the oldest sent batch, or the reason that there is no answer.
+    /// No further answer comes: handles the refusals, and prepares to send all other batches again.
+    fn recover(&mut self) {
+        self.in_flight.clear();
+        self.is_draining = false;
+        self.queues.iter_mut().for_each(Queue::rewind);
+        // A queue that ends the producer must not keep the others from reporting what the log has.
+        let ends = self.queues.iter_mut().filter_map(|queue| queue.recover(&self.options, &mut self.results).err());
+        match ends.reduce(|first, _| first) {
+            Some(why) => self.end(&why),
+            None => self.review(),
+        }
+    }
+
+    /// Updates what follows from the queues, after they have dropped or renumbered batches.
+    fn review(&mut self) {
+        if self.id.take_if(|id| self.queues.iter().any(|queue| queue.spent_id == Some(*id))).is_some() {
+            self.queues.iter_mut().filter(|queue| !queue.is_in_doubt()).for_each(|queue| queue.renumber(None));
+        }
+        self.has_abandoned = self.queues.iter().any(Queue::has_abandoned);
+        let unsent = (0..).zip(&self.queues).filter(|(_, queue)| queue.sent < queue.batches.len());
+        self.unsent = unsent.map(|(partition, _)| partition).collect();
+    }
+
+    /// The stream has ended with `error`, or did not open. Fails all records if no further try can succeed. Without
+    /// `continue_on_error`, also ends the producer, and does so when there is no time for another try.
     /// `once_more`: try again even if the time is over, because one server was not tried yet.
     pub fn broken(&mut self, error: &Error, now: Instant, once_more: bool) {
-        self.handed = false;
-        let sent = std::mem::take(&mut self.sent);
-        let refused = match error {
-            Error::Server(refused) if sent > 0 && error.outcome() == Outcome::NotWritten => Some(refused),
-            _ => None,
-        };
-        // A server that refuses a request because of its content appends no later request of the stream. After any
-        // other end, later requests may be in the log.
-        let refuses_the_rest =
-            refused.is_some_and(|refused| !error.is_passing() && !refused.is_final_for_the_producer());
-        let unanswered = usize::from(refused.is_some());
-        if !refuses_the_rest {
-            // The log that has forgotten the producer also refuses the later batches that know no more of the log.
-            let known_end = match refused {
-                Some(ApiError::ProducerForgotten { known_end, .. }) => Some(*known_end),
-                _ => None,
-            };
-            let later = self.open.range_mut(unanswered..sent.max(unanswered));
-            let maybe = later.filter(|batch| known_end.is_none_or(|known_end| batch.known_end > known_end));
-            maybe.for_each(|batch| batch.maybe_written = true);
-        }
-        let Some(refused) = refused.filter(|_| !error.is_passing()) else {
-            let why = self.most_telling(error);
-            return self.end_if_hopeless(&why, now, once_more);
-        };
-        if let (ApiError::ProducerForgotten { log_end, .. }, true) = (refused, self.limits.generated_id) {
-            return self.begin_anew(error, *log_end);
-        }
-        if let (ApiError::SequenceTooOld { expected, .. }, true) = (refused, self.limits.resumes) {
-            return self.skip_known(error, *expected, now);
-        }
-        if refused.is_final_for_the_producer() {
-            // The log no longer knows requests this old, so it may have the batch.
-            let forgotten = matches!(refused, ApiError::SequenceTooOld { .. } | ApiError::ProducerForgotten { .. });
-            self.open[0].maybe_written |= forgotten;
-            return self.end(error);
-        }
-        let batch = self.open.pop_front().expect("something went out");
-        if batch.entries.len() == 1 || batch.maybe_written {
-            self.settle(batch, error);
-            return if self.limits.continue_on_error { self.leave_a_gap(0) } else { self.end(error) };
-        }
-        // One record caused the refusal. Send each record alone, so that only this one fails.
-        let Batch { sequence, gap_allowed, entries, .. } = batch;
-        for (nth, entry) in entries.into_iter().enumerate().rev() {
-            let (gap_allowed, sequence) = (gap_allowed && nth == 0, sequence.saturating_add(nth as u64));
-            let entries = vec![entry];
-            self.open.push_front(Batch { sequence, gap_allowed, known_end: 0, maybe_written: false, entries });
-        }
-    }
-
-    /// The log has the records before `expected` from an earlier run of this producer, in other batches. Their result is
-    /// `error`. Later batches stay as they are, because the log may have them already.
-    fn skip_known(&mut self, error: &Error, expected: u64, now: Instant) {
-        while let Some(batch) = self.open.front_mut()
-            && batch.sequence < expected
-        {
-            let known = (expected - batch.sequence).min(batch.entries.len() as u64);
-            for entry in batch.entries.drain(..known as usize) {
-                _ = entry.settled.send(Err(error.clone()));
-            }
-            batch.sequence += known;
-            if batch.entries.is_empty() {
-                self.open.pop_front();
-            }
-        }
-        self.due = now + self.limits.delivery_timeout;
-    }
-
-    /// The log has forgotten this producer, and was at `log_end` when it refused a batch. The producer gives up the
-    /// batches that the log may have, and those before them: the log would take a late copy of a batch for a new one if
-    /// the producer began anew with an earlier sequence.
-    fn begin_anew(&mut self, error: &Error, log_end: u64) {
-        let given_up = self.open.iter().rposition(|batch| batch.maybe_written).map_or(0, |last| last + 1);
-        if given_up > 0 && !self.limits.continue_on_error {
-            return self.end(error);
-        }
-        for _ in 0..given_up {
-            let batch = self.open.pop_front().expect("just counted");
-            self.settle(batch, error);
-            self.leave_a_gap(0);
-        }
-        self.known_end = self.known_end.max(log_end);
-    }
-
-    /// Fails all records if no further try can succeed. Without `continue_on_error`, also ends the producer, and does so
-    /// when there is no time for another try.
-    fn end_if_hopeless(&mut self, error: &Error, now: Instant, once_more: bool) {
-        let due = if self.is_empty() { now + self.limits.delivery_timeout } else { self.due };
+        self.recover();
+        let error = &self.most_telling(error);
+        let due = if self.is_empty() { now + self.options.delivery_timeout } else { self.due };
         let is_late = now >= due && !once_more;
-        match (self.limits.continue_on_error, error.is_passing()) {
+        match (self.options.continue_on_error, error.is_passing()) {
+            _ if matches!(error, Error::Server(refused) if refused.is_final_for_the_producer()) => self.end(error),
             (false, passes) if is_late || !passes => self.end(error),
-            (true, false) => self.fail_all(error),
+            (true, false) => self.give_up(|_| true, error),
             _ => {}
         }
     }
@@ -382,77 +261,34 @@ impl Pipeline {
     /// Ends the producer. The outcome of the batches in flight is unknown.
     pub fn end(&mut self, why: &Error) {
         self.ended.get_or_insert_with(|| why.clone());
-        let in_flight = self.in_flight();
-        self.open.range_mut(..in_flight).for_each(|batch| batch.maybe_written = true);
-        self.fail_all(why);
-    }
-
-    fn fail_all(&mut self, why: &Error) {
-        (self.sent, self.handed, self.gap) = (0, false, true);
-        for batch in std::mem::take(&mut self.open) {
-            self.settle(batch, why);
-        }
-        self.queued_bytes = 0;
-        for entry in std::mem::take(&mut self.queued) {
-            self.fail(entry, never_sent(why));
-        }
+        self.in_flight.clear();
+        self.queues.iter_mut().for_each(|queue| queue.end(why, self.options.resume.is_some(), &mut self.results));
+        self.give_up(|_| true, why);
     }
 
     /// Whether each record has its own deadline.
     pub fn expires(&self) -> bool {
-        self.limits.continue_on_error
+        self.options.continue_on_error
     }
 
     /// Fails the records whose deadline is over and that are not in flight.
     pub fn expire(&mut self, now: Instant, last: &Error) {
-        if !self.expires() {
-            return;
-        }
-        let is_due = |entry: &Entry| entry.deadline <= now;
-        let at = self.in_flight();
-        while self.open.get(at).is_some_and(|batch| batch.entries.iter().any(is_due)) {
-            let batch = self.open.remove(at).expect("just seen");
-            self.settle(batch, last);
-            self.leave_a_gap(at);
-        }
-        while self.queued.front().is_some_and(is_due) {
-            let entry = self.queued.pop_front().expect("just seen");
-            self.queued_bytes -= entry.bytes;
-            self.fail(entry, never_sent(last));
+        if self.expires() {
+            self.give_up(|deadline| deadline <= now, last);
         }
     }
 
-    /// The sequences before the batch at `at` will never be sent.
-    fn leave_a_gap(&mut self, at: usize) {
-        match self.open.get_mut(at) {
-            Some(next) => next.gap_allowed = true,
-            None => self.gap = true,
-        }
-    }
-
-    /// Returns the final error to the callers. The error of the last try says nothing about earlier tries.
-    fn settle(&mut self, batch: Batch, error: &Error) {
-        let error =
-            if batch.maybe_written { Error::Unsettled { last: Box::new(error.clone()) } } else { never_sent(error) };
-        for entry in batch.entries {
-            self.fail(entry, error.clone());
-        }
-    }
-
-    fn fail(&mut self, entry: Entry, error: Error) {
-        self.failure.get_or_insert_with(|| error.clone());
-        // The send fails if the caller has dropped the receiver.
-        _ = entry.settled.send(Err(error));
+    fn give_up(&mut self, is_due: impl Fn(Instant) -> bool, last: &Error) {
+        self.queues.iter_mut().for_each(|queue| queue.give_up(&is_due, last, &mut self.results));
+        let due = self.unrouted.iter().take_while(|entry| is_due(entry.deadline)).count();
+        self.results.failed(self.unrouted.drain(..due).map(|entry| entry.caller).collect(), last, false);
+        self.review();
     }
 }
 
-/// The error of a record that is certainly not in the log. `last` may be the error of another record.
-fn never_sent(last: &Error) -> Error {
-    if last.outcome() == Outcome::NotWritten {
-        return last.clone();
-    }
-    Error::NoServer { why: format!("no server accepted the record in time; the last error was: {last}") }
-}
-
+#[cfg(test)]
+mod bench;
+#[cfg(test)]
+mod random_tests;
 #[cfg(test)]
 mod tests;

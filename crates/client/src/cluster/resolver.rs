@@ -2,10 +2,9 @@
 //! call fails or an answer names another leader.
 
 use super::health::Health;
-use super::options::ClusterOptions;
+use super::options::{ClusterOptions, REQUESTS_MAX};
 use super::view::View;
 use crate::client::{Client, Options};
-use crate::conditions::IN_FLIGHT_MAX;
 use crate::error::Error;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -151,9 +150,18 @@ impl Resolver {
         known.health.best(&addresses, clock::now()).cloned()
     }
 
-    /// An offset that the end of the log had reached at the last answer of a server.
-    pub fn log_end(&self) -> u64 {
-        self.shared.view.borrow().next_offset
+    /// The id of the cluster, from the first answer.
+    pub fn cluster_id(&self) -> Option<String> {
+        self.shared.known().cluster_id.clone()
+    }
+
+    /// The id of another cluster, if other clusters answer at all addresses.
+    pub fn replaced_by(&self) -> Option<String> {
+        (self.count() == 0).then(|| self.shared.known().foreign.values().next().cloned()).flatten()
+    }
+
+    pub fn refresh_every(&self) -> Duration {
+        self.shared.options.refresh_every
     }
 
     /// The number of addresses to try.
@@ -171,6 +179,15 @@ impl Resolver {
     pub fn failed(&self, address: &str) {
         self.shared.failed(address);
         self.shared.ask.notify_one();
+    }
+
+    /// Notes whether the server at this address has failed, and returns its result.
+    pub fn noted<T>(&self, address: &str, result: Result<T, Error>) -> Result<T, Error> {
+        match &result {
+            Err(error) if error.is_passing() => self.failed(address),
+            _ => self.answered(address),
+        }
+        result
     }
 
     /// Waits until a leader is known.
@@ -221,8 +238,8 @@ impl Shared {
         let options = Options {
             dialer: seed.iter().fold(dialer, |dialer, (_, seed)| dialer.for_name(seed)),
             response_timeout: try_max,
-            in_flight_max: IN_FLIGHT_MAX,
-            continue_on_error: false,
+            in_flight_max: REQUESTS_MAX,
+            continue_on_error: true,
             tail_records_max,
             ..Options::default()
         };

@@ -1,6 +1,7 @@
-//! Reads the log as a stream, and continues with another server if one fails.
+//! Reads a partition as a stream, and continues with another server if one fails.
 
 use super::Cluster;
+use super::last_read::LastRead;
 use super::tries::Tries;
 use crate::client::{Fetch, Start};
 use crate::error::Error;
@@ -10,7 +11,7 @@ use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
 use std::time::Duration;
 
-/// The records of a cluster's log, including future records, in order and each once. When the stream of one server
+/// The records of one partition, including future records, in order and each once. When the stream of one server
 /// ends, the stream of another server continues at the next offset.
 ///
 /// ```
@@ -37,6 +38,8 @@ pub struct ClusterTail {
     cluster: Cluster,
     /// Where the next stream starts.
     start: Start,
+    /// The server of each new stream must have this record.
+    last: Option<LastRead>,
     stream: Option<Stream>,
 }
 
@@ -50,7 +53,7 @@ struct Stream {
 
 impl ClusterTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, start, stream: None }
+        ClusterTail { cluster, start, last: None, stream: None }
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -58,16 +61,22 @@ impl ClusterTail {
     /// # Errors
     /// If no server answers within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
     /// does not have the next offset ([`Error::out_of_range`]: the record was deleted, or the log was never that long).
+    /// [`Error::OtherHistory`] if the log has lost the last record that the tail returned.
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
     pub async fn next(&mut self) -> Result<Record, Error> {
+        // Within a batch, the offsets have no gap and no timer is needed. The last record restarts the idle time.
+        if let Some(stream) = &mut self.stream
+            && stream.records.received.decoded.len() > 1
+            && let Some(record) = stream.records.received.decoded.next()
+        {
+            self.returned(&record);
+            return Ok(record);
+        }
         let mut tries = Tries::new(self.cluster.options.call_timeout);
         loop {
             let error = match self.try_next(&mut tries).await {
                 Ok(record) => {
-                    self.start = Start::Offset(record.offset + 1);
-                    if buggify!("tail_moves_on") {
-                        self.stream = None;
-                    }
+                    self.returned(&record);
                     return Ok(record);
                 }
                 Err(error) => error,
@@ -86,14 +95,26 @@ impl ClusterTail {
     /// Makes the record at `offset` the next one.
     pub fn seek(&mut self, offset: u64) {
         self.start = Start::Offset(offset);
+        self.last = None;
         self.stream = None;
     }
 
     /// The offset of the next record, if it is known.
     pub fn offset(&self) -> Option<u64> {
-        match self.start {
-            Start::Offset(offset) => Some(offset),
-            _ => None,
+        self.start.offset()
+    }
+
+    /// The id of the topic, once it is known. The tail never reads another topic with the same name: it fails with
+    /// [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted).
+    pub fn topic_id(&self) -> Option<u32> {
+        self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
+    }
+
+    fn returned(&mut self, record: &Record) {
+        self.start = Start::Offset(record.offset + 1);
+        self.last = Some(LastRead::of(record));
+        if buggify!("tail_moves_on") {
+            self.stream = None;
         }
     }
 
@@ -126,14 +147,24 @@ impl ClusterTail {
         if let Some(stream) = self.stream.take() {
             return Ok(stream);
         }
+        if self.topic_id().is_none() {
+            self.cluster.target.topic_id = Some(Box::pin(self.cluster.info()).await?.id);
+        }
         if self.start == Start::Latest {
             // Fix the offset now. A later stream would otherwise skip the records before its start.
             self.start = Start::Offset(Box::pin(self.cluster.next_offset()).await?);
         }
         let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
-        let client = picked.client.within(self.cluster.trace.clone());
-        match tries.within(Box::pin(client.consume_stream(self.start))).await {
+        let client = self.cluster.bound(picked.client);
+        let (start, last) = (self.start, self.last);
+        let opening = Box::pin(async move {
+            if let Some(last) = last {
+                last.check(&client).await?;
+            }
+            client.consume_stream(start).await
+        });
+        match tries.within(opening).await {
             Ok(records) => {
                 self.cluster.resolver.answered(&picked.address);
                 Ok(Stream { address: picked.address, records, heard: clock::now() })
@@ -172,7 +203,11 @@ impl ClusterTail {
             Some(valid) if self.offset().is_some_and(|offset| valid.contains(&offset)) => {
                 Err(Error::Deadline { after: idle_timeout })
             }
-            _ => Err(error),
+            Some(valid) => match self.last {
+                Some(LastRead { offset, .. }) if valid.end <= offset => Err(Error::OtherHistory { offset }),
+                _ => Err(error),
+            },
+            None => Err(error),
         }
     }
 }

@@ -48,7 +48,7 @@ impl Tries {
         true
     }
 
-    /// Makes one try, within the deadline of the call.
+    /// Makes one try, within the deadline of the call. Box a large `call`: this future holds it several times.
     pub async fn within<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         if self.call_timeout.is_zero() {
             return call.await;

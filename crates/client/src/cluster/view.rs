@@ -12,8 +12,6 @@ pub(crate) struct View {
     pub leader: Option<String>,
     /// The other members, voters and learners, in the order of their ids.
     pub others: Vec<String>,
-    /// The end of the log, as far as the answering server had applied it.
-    pub next_offset: u64,
     /// How far the answering server had applied the log. Of two answers with the same leader, the higher index is
     /// newer.
     applied_index: u64,
@@ -39,7 +37,6 @@ impl View {
             term: own.term,
             leader: Some(leader),
             others,
-            next_offset: own.next_offset,
             applied_index: own.applied_index,
             answered_by_leader: own.is_leader,
             answered_by: own.id.clone(),

@@ -1,163 +1,157 @@
-//! Copies records: reads from the source, sends to the destination and waits for the results, all at the same time.
+//! One turn of one partition: reads batches from the source, and appends them to the copy at the same offsets.
+//!
+//! No call of a turn is repeated. After a failure, the next round finds the position and compares the records there.
 
-use super::look::Standing;
-use super::{Mirror, MirrorError, News, Side, producer_id};
-use crate::client::Start;
-use crate::cluster::{Delivery, Producer, ProducerOptions};
-use seedlog_api::v1::{Origin, Record};
-use seedlog_runtime::clock;
-use tokio::sync::mpsc;
+use super::pair::{Pair, PartitionStanding};
+use super::{Mirror, MirrorError, Side};
+use crate::client::{Client, Fetch, Start};
+use crate::cluster::Cluster;
+use crate::error::Error;
+use crate::tail::{UNDECODABLE, end_of};
+use futures_util::future::{join, try_join};
+use seedlog_api::v1::{ProduceRequest, StoredBatch};
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
+use seedlog_records::{BadBatch, Batch, Builder};
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
 
-/// Why a copy has ended without an error.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Ended {
-    /// All records are copied.
-    Complete,
-    /// The source has deleted the next record.
-    Overtaken,
+/// A turn ends after so many reads, so that other partitions do not wait for a long one.
+const READS_MAX: usize = 16;
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// Consecutive batches without a producer, and their offsets.
+struct Batches {
+    batches: VecDeque<Batch>,
+    offsets: Range<u64>,
 }
 
-/// The sent records: the offset of each in the source, and its future result.
-type Sent = mpsc::UnboundedSender<(u64, Delivery)>;
-
 impl Mirror {
-    /// Copies records from `standing.position` on, up to `end` if there is one.
-    pub(super) async fn copy(
-        &self,
-        standing: &Standing,
-        end: Option<u64>,
-        tell: &mut (dyn FnMut(News) + Send),
-    ) -> Result<Ended, MirrorError> {
-        let producer = self.destination.producer(ProducerOptions {
-            id: Some(producer_id(&standing.source_id)),
-            known_end: standing.known_end,
-            first_sequence: standing.position.max(standing.source_range.start),
-            buffer_bytes_max: self.options.buffer_bytes_max,
-            delivery_timeout: self.options.delivery_timeout,
-            fencing_token: self.options.fencing_token,
-            first_after_gap: standing.trimmed().is_some(),
-            // The position means that all earlier records are copied, so there must be no gaps.
-            continue_on_error: false,
-            ..ProducerOptions::default()
+    pub(super) async fn copy(&self, pair: &Pair, standing: &PartitionStanding) -> Result<(), MirrorError> {
+        // A connection can break and open again between two calls, without an error.
+        self.compare(pair, standing).await?;
+        let (from, to) = self.sides(pair, standing.partition);
+        let mut next = self.read(&from, standing.destination.end..standing.source.end).await?;
+        for reads in 1.. {
+            let Some(batches) = next else { break };
+            let rest = batches.offsets.end..if reads < READS_MAX { standing.source.end } else { 0 };
+            let (written, read) = join(self.write(&to, standing, batches), self.read(&from, rest)).await;
+            next = written.and(read)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the first batches of `wanted`, unless it is empty.
+    async fn read(&self, from: &Cluster, wanted: Range<u64>) -> Result<Option<Batches>, MirrorError> {
+        if wanted.is_empty() {
+            return Ok(None);
+        }
+        let bytes_max = (self.options.buffer_bytes_max / 2).clamp(1, READ_BYTES_MAX) as u32;
+        let fetch =
+            Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
+        let read = from.read_once(|client| async move {
+            let stored = client.fetch_batches(fetch).await?;
+            let offsets = wanted.start..end_of(&stored, Some(wanted.start))?;
+            let batches = stored.into_iter().map(copied).collect::<Result<_, _>>().map_err(|_| UNDECODABLE)?;
+            Ok(Some(Batches { batches, offsets }))
         });
-        let (sent, mut deliveries) = mpsc::unbounded_channel();
-        let reading = self.read(standing, end, producer, sent, tell);
-        let settling = async {
-            while let Some((offset, delivery)) = deliveries.recv().await {
-                delivery.await.map_err(|error| MirrorError::delivery(offset, error))?;
-                let mut progress = self.locked();
-                progress.position = Some(offset + 1);
-                progress.source_end = progress.source_end.max(progress.position);
-                progress.copied += 1;
+        read.await.map_err(MirrorError::at(Side::Source))
+    }
+
+    async fn write(&self, to: &Cluster, standing: &PartitionStanding, mut rest: Batches) -> Result<(), MirrorError> {
+        use ApiError::*;
+        loop {
+            let Err(error) = to.write_once(|client| self.append(client, &mut rest)).await else { return Ok(()) };
+            // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
+            if matches!(error, Error::Server(BatchTooLarge { .. } | RecordTooLarge { .. } | Malformed { .. }))
+                && let Some(batch) = rest.batches.pop_front().filter(|batch| batch.count() > 1)
+            {
+                for half in [batch.count() / 2..batch.count(), 0..batch.count() / 2] {
+                    rest.batches.push_front(cut(&batch, half).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?);
+                }
+                continue;
+            }
+            return Err(match MirrorError::at(Side::Destination)(error) {
+                MirrorError::Call { error, .. } if !error.is_passing() => {
+                    let (topic, partition) = (standing.topic.clone(), standing.partition);
+                    MirrorError::Refused { topic, partition, offset: rest.offsets.start, error }
+                }
+                error => error,
+            });
+        }
+    }
+
+    /// Appends the batches over one stream, and removes those that the destination has acknowledged. Each request
+    /// expects its offset, so neither a late request nor one after a failure can put a record at another place.
+    async fn append(&self, client: Client, rest: &mut Batches) -> Result<(), Error> {
+        let (mut sender, mut results) = client.produce_stream().await?;
+        let (batches, mut offset) = (rest.batches.clone(), rest.offsets.start);
+        let sending = async move {
+            for batch in batches {
+                let request = ProduceRequest {
+                    batch: batch.bytes().clone(),
+                    mirror: true,
+                    expected_offset: Some(offset),
+                    fencing_token: self.options.fencing_token,
+                    ..ProduceRequest::default()
+                };
+                match sender.send_request(request).await {
+                    // The result of an earlier request has the reason.
+                    Err(Error::StreamEnded) => break,
+                    sent => sent?,
+                }
+                offset += u64::from(batch.count());
             }
             Ok(())
         };
-        let watching = async {
-            loop {
-                clock::sleep(self.options.look_every).await;
-                match self.look_again(standing).await {
-                    Err(error) if !error.is_passing() => return error,
-                    // Reading or writing fails, too, and returns the error.
-                    _ => {}
-                }
+        let answering = async {
+            while let Some(count) = rest.batches.front().map(|batch| u64::from(batch.count())) {
+                results.next().await.ok_or_else(|| results.take_ended_idle().unwrap_or(Error::StreamEnded))??;
+                rest.batches.pop_front();
+                rest.offsets.start += count;
+                let mut progress = self.locked();
+                progress.copied += count;
+                progress.lag = progress.lag.map(|lag| lag.saturating_sub(count));
             }
+            Ok(())
         };
-        // Wait for the results of all records that were read before returning.
-        let copying = async {
-            let mut settling = std::pin::pin!(settling);
-            let read = seedlog_runtime::select! {
-                settled = &mut settling => return settled.map(|()| Ended::Complete),
-                read = reading => read,
-            };
-            settling.await?;
-            read
-        };
-        seedlog_runtime::select! {
-            ended = copying => ended,
-            error = watching => Err(error),
-        }
-    }
-
-    /// Reads records and gives them to `producer`.
-    async fn read(
-        &self,
-        standing: &Standing,
-        end: Option<u64>,
-        producer: Producer,
-        sent: Sent,
-        tell: &mut (dyn FnMut(News) + Send),
-    ) -> Result<Ended, MirrorError> {
-        let mut next = standing.position.max(standing.source_range.start);
-        let mut tail = self.source.tail(Start::Offset(next));
-        while end.is_none_or(|end| next < end) {
-            let record = match tail.next().await {
-                Ok(record) => record,
-                Err(error) => match error.out_of_range() {
-                    Some(valid) if next < valid.start => return Ok(Ended::Overtaken),
-                    _ if error.is_passing() => {
-                        tell(News::Trouble { error: MirrorError::Call { side: Side::Source, error } });
-                        continue;
-                    }
-                    _ => return Err(MirrorError::Call { side: Side::Source, error }),
-                },
-            };
-            let offset = record.offset;
-            let delivery = producer.send(copied(record, standing)?).await;
-            let delivery = delivery.map_err(|error| MirrorError::delivery(offset, error))?;
-            // The receiver lives as long as this future.
-            _ = sent.send((offset, delivery));
-            next = offset + 1;
-        }
-        Ok(Ended::Complete)
+        try_join(sending, answering).await.map(|_| ())
     }
 }
 
-/// The record for the destination.
-fn copied(record: Record, standing: &Standing) -> Result<Record, MirrorError> {
-    let Standing { source_id, destination_id, .. } = standing;
-    let Record { offset, append_time_ms, mut origins, .. } = record;
-    if let Some(home) = origins.iter().find(|origin| origin.cluster_id == *destination_id) {
-        let (destination_id, at_home) = (destination_id.clone(), home.offset);
-        return Err(MirrorError::Loop { offset, destination_id, at_home });
+/// The batch for the destination, which does not know the producers of the source.
+fn copied(stored: StoredBatch) -> Result<Batch, BadBatch> {
+    let batch = Batch::parse(stored.batch)?;
+    if stored.skip == 0 { Ok(batch.with_producer(None)) } else { cut(&batch, stored.skip..batch.count()) }
+}
+
+/// The records at the positions `kept` as a new batch with the same codec.
+fn cut(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
+    let mut builder = Builder::with_capacity(0);
+    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(kept.start).take(kept.len()) {
+        let record = record?;
+        builder.push(record.timestamp_ms, record.key, record.value, record.headers);
     }
-    origins.push(Origin { cluster_id: source_id.clone(), offset, append_time_ms });
-    Ok(Record { offset: 0, term: 0, append_time_ms: 0, origins, ..record })
+    Ok(builder.finish(batch.compression()?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Header;
+    use seedlog_records::{Compression, ProducerSequence};
 
-    fn standing() -> Standing {
-        let (source_id, destination_id) = ("source".into(), "here".into());
-        Standing { source_id, destination_id, position: 0, known_end: 0, source_range: 0..9 }
-    }
-
-    fn from(cluster_id: &str, offset: u64) -> Origin {
-        Origin { cluster_id: cluster_id.into(), offset, append_time_ms: 1 }
+    fn batch(times: Range<i64>) -> Batch {
+        let mut builder = Builder::with_capacity(0);
+        times.for_each(|time| builder.push(time, Some(&[7; 200]), None, [("null", None)].into_iter()));
+        builder.finish(Compression::Zstd)
     }
 
     #[test]
-    fn a_record_is_copied_as_it_is_with_the_places_where_it_was() {
-        let sent = Record {
-            value: "v".into(),
-            key: Some("k".into()),
-            headers: vec![Header { name: "h".into(), value: "1".into() }],
-            timestamp_ms: Some(-3),
-            r#type: 2,
-            ..Record::default()
-        };
-        let read = Record { offset: 7, term: 4, append_time_ms: 50, origins: vec![from("first", 3)], ..sent.clone() };
-        let origin = Origin { cluster_id: "source".into(), offset: 7, append_time_ms: 50 };
-        let wanted = Record { origins: vec![from("first", 3), origin], ..sent };
-        assert_eq!(copied(read, &standing()), Ok(wanted));
-    }
-
-    #[test]
-    fn a_record_that_came_from_the_destination_is_refused_also_after_a_detour() {
-        let read = Record { offset: 7, origins: vec![from("here", 5), from("between", 2)], ..Record::default() };
-        let refused = MirrorError::Loop { offset: 7, destination_id: "here".into(), at_home: 5 };
-        assert_eq!(copied(read, &standing()), Err(refused));
+    fn a_copy_keeps_the_codec_and_loses_only_the_producer_and_the_skipped_records() {
+        let stored = batch(0..5).with_producer(Some(ProducerSequence { id: 1, epoch: 2, sequence: 3 }));
+        for skip in [0, 2] {
+            let copy = copied(StoredBatch { batch: stored.bytes().clone(), skip, ..StoredBatch::default() }).unwrap();
+            assert_eq!((copy.compression(), copy), (Ok(Compression::Zstd), batch(skip.into()..5)));
+        }
     }
 }

@@ -1,24 +1,23 @@
-//! A mirror copies the log of one cluster, the source, into the log of another, the destination: continuously, in
-//! order, and each record once.
+//! A mirror copies the topics of one cluster, the source, into another, the destination: continuously, in order, and
+//! each record once.
 //!
-//! The mirror is a producer of the destination. Its producer id contains the id of the source cluster, and the sequence
-//! of a record is the record's offset in the source. So the destination knows how far the copy is and refuses repeated
-//! records. The mirror stores no position that a crash could lose. Two mirrors of the same source slow each other down
-//! but do no harm.
-//!
-//! A copied record keeps its value, key, headers, timestamp and type. The mirror adds the source cluster, the offset
-//! there and the append time there to the record's origins. The copy does not keep the batches of the source.
+//! A copied record keeps its partition and its offset. So the end of a partition at the destination is the mirror's
+//! position, and the mirror stores nothing that a crash could lose. Two mirrors of the same source slow each other down
+//! but do no harm. Batches stay whole and compressed. Only the term and the append time are those of the destination.
 
 mod copy;
 mod error;
 mod look;
-mod recall;
+mod pair;
 mod run;
 
 pub use error::{MirrorError, Side};
 pub use look::Standing;
+pub use pair::PartitionStanding;
 
 use crate::cluster::Cluster;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -26,37 +25,31 @@ use std::time::Duration;
 /// Options of a [`Mirror`].
 #[derive(Debug, Clone)]
 pub struct MirrorOptions {
-    /// The offset of the source to start at, if no record of the source was copied before.
-    pub start_at: u64,
-    /// The offset of the source to continue at, if the destination no longer knows how far the copy is
-    /// ([`MirrorError::PositionLost`]).
-    pub resume_at: Option<u64>,
-    /// Skip records that the source deleted before they were copied. Otherwise they are an error.
+    /// The topics to copy. Empty: all that the caller may use, also future ones.
+    pub topics: Vec<String>,
+    /// Skip records that the source deleted before they were copied. Otherwise they are an error. Offsets have no gaps,
+    /// so this **deletes** the older records of that partition at the destination.
     pub skip_trimmed: bool,
     /// End when all records are copied that the source had at the start.
     pub ends_at_end: bool,
-    /// Append only if the fencing token of the destination is not higher: see
+    /// Append only if the fencing token of the destination's topic is not higher: see
     /// [`Conditions::fencing_token`](crate::Conditions::fencing_token).
     pub fencing_token: Option<u64>,
-    /// About how much memory the records in flight may take.
+    /// About how much memory the records in flight may take, if no batch has more than 1 MiB.
     pub buffer_bytes_max: usize,
-    /// How long a record is tried, before the mirror asks the destination again how far the copy is.
-    pub delivery_timeout: Duration,
-    /// How often the mirror asks both clusters for their ids, and the source for its end.
+    /// How long a mirror without lag waits before it asks both clusters for their topics again.
     pub look_every: Duration,
 }
 
 impl Default for MirrorOptions {
     fn default() -> MirrorOptions {
         MirrorOptions {
-            start_at: 0,
-            resume_at: None,
+            topics: Vec::new(),
             skip_trimmed: false,
             ends_at_end: false,
             fencing_token: None,
             buffer_bytes_max: 32 << 20,
-            delivery_timeout: Duration::from_secs(60),
-            look_every: Duration::from_secs(1),
+            look_every: Duration::from_millis(200),
         }
     }
 }
@@ -64,19 +57,10 @@ impl Default for MirrorOptions {
 /// How far a mirror is.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
-    /// The destination has all records before this offset of the source. `None`: not known yet.
-    pub position: Option<u64>,
-    /// The end of the source, as last seen. `None`: not known yet.
-    pub source_end: Option<u64>,
-    /// The number of records that this mirror has copied.
+    /// The number of records that the destination has acknowledged to this mirror.
     pub copied: u64,
-}
-
-impl Progress {
-    /// The number of records that are still to be copied, if it is known.
-    pub fn lag(&self) -> Option<u64> {
-        Some(self.source_end?.saturating_sub(self.position?))
-    }
+    /// The number of records that are still to be copied, as last seen. `None`: not known yet.
+    pub lag: Option<u64>,
 }
 
 /// An event of a running mirror.
@@ -85,12 +69,14 @@ pub enum News {
     /// The mirror starts or continues to copy.
     Began(Standing),
     /// The source deleted these offsets before they were copied, and the mirror skips them.
-    Skipped { trimmed: Range<u64> },
+    Skipped { topic: String, partition: u32, trimmed: Range<u64> },
+    /// The source no longer lists this topic. The destination keeps its copy.
+    SourceDeleted { topic: String },
     /// The mirror cannot copy now and will try again.
     Trouble { error: MirrorError },
 }
 
-/// Copies the log of one cluster into the log of another: see the [module](self).
+/// Copies the topics of one cluster into another: see the [module](self).
 ///
 /// ```
 /// # #[tokio::main]
@@ -110,7 +96,7 @@ pub enum News {
 /// let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
 /// let mirror = Mirror::new(source, destination.clone(), options);
 /// mirror.run(|news| eprintln!("{news:?}")).await?;
-/// assert_eq!(mirror.progress().lag(), Some(0));
+/// assert_eq!(mirror.progress().lag, Some(0));
 /// assert_eq!(destination.consume(0).await?.value, "hello");
 /// # other.shutdown().await;
 /// # node.shutdown().await;
@@ -125,11 +111,6 @@ pub struct Mirror {
     progress: Mutex<Progress>,
 }
 
-/// The producer id of a mirror of this cluster.
-pub fn producer_id(source_cluster_id: &str) -> String {
-    format!("mirror-of-{source_cluster_id}")
-}
-
 impl Mirror {
     pub fn new(source: Cluster, destination: Cluster, options: MirrorOptions) -> Mirror {
         Mirror { source, destination, options, progress: Mutex::default() }
@@ -137,6 +118,21 @@ impl Mirror {
 
     pub fn progress(&self) -> Progress {
         self.locked().clone()
+    }
+
+    /// Works on several partitions at a time. Each may hold two reads of 1 MiB. Ends at the first error.
+    async fn for_each<'a, T, F>(&self, partitions: &'a [T], work: impl Fn(&'a T) -> F) -> Result<(), MirrorError>
+    where
+        F: Future<Output = Result<(), MirrorError>>,
+    {
+        let at_once = (self.options.buffer_bytes_max >> 21).clamp(1, 64);
+        let mut waiting = partitions.iter();
+        let mut running: FuturesUnordered<F> = waiting.by_ref().take(at_once).map(&work).collect();
+        while let Some(done) = running.next().await {
+            done?;
+            running.extend(waiting.next().map(&work));
+        }
+        Ok(())
     }
 
     fn locked(&self) -> MutexGuard<'_, Progress> {

@@ -1,10 +1,24 @@
-//! Runs a mirror: starts a copy, and starts it again after each failure that may pass.
+//! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
 
-use super::copy::Ended;
-use super::look::Standing;
-use super::{Mirror, MirrorError, News};
+use super::look::Claimed;
+use super::pair::{Pair, PartitionStanding};
+use super::{Mirror, MirrorError, News, Side};
 use crate::cluster::{PAUSE_LEAST, next_pause};
+use seedlog_api::v1::TopicChange;
 use seedlog_runtime::clock;
+use std::collections::BTreeMap;
+
+type Tell<'a> = &'a mut (dyn FnMut(News) + Send);
+
+/// What a run knows from its earlier rounds.
+#[derive(Default)]
+struct Run {
+    claimed: Claimed,
+    /// The ends of the source in the first round, by topic id and partition.
+    first_ends: Option<BTreeMap<(u32, u32), u64>>,
+    /// The last records of all partitions were compared, and nothing has failed since.
+    is_compared: bool,
+}
 
 impl Mirror {
     /// Copies records, and tries again after failures that may pass. Returns only with
@@ -14,42 +28,96 @@ impl Mirror {
     /// # Errors
     /// If trying again cannot help: see [`MirrorError`].
     pub async fn run(&self, mut tell: impl FnMut(News) + Send) -> Result<(), MirrorError> {
-        let tell: &mut (dyn FnMut(News) + Send) = &mut tell;
-        let (mut pause, mut first) = (PAUSE_LEAST, None::<Standing>);
+        let (mut pause, mut run) = (PAUSE_LEAST, Run::default());
         loop {
             let before = self.progress().copied;
-            let error = match self.attempt(&mut first, tell).await {
-                Ok(Ended::Complete) => return Ok(()),
-                // The source has deleted the next record. The next attempt finds out and reports it.
-                Ok(Ended::Overtaken) => continue,
-                Err(error) if !error.is_passing() => return Err(error),
-                Err(error) => error,
-            };
-            tell(News::Trouble { error });
-            if self.progress().copied > before {
+            let round = self.round(&mut run, &mut tell).await;
+            if round.is_ok() || self.progress().copied > before {
                 pause = PAUSE_LEAST;
             }
-            clock::sleep(next_pause(&mut pause)).await;
+            match round {
+                Ok(0) if self.options.ends_at_end => return Ok(()),
+                Ok(0) => clock::sleep(self.options.look_every).await,
+                Ok(_) => {}
+                Err(error) if !error.is_passing() => return Err(error),
+                Err(error) => {
+                    run.is_compared = false;
+                    tell(News::Trouble { error });
+                    clock::sleep(next_pause(&mut pause)).await;
+                }
+            }
         }
     }
 
-    /// One attempt to copy. `first` is the result of the first look at the clusters: later attempts must find the same
-    /// clusters, and with `ends_at_end` they end at the same offset.
-    async fn attempt(
-        &self,
-        first: &mut Option<Standing>,
-        tell: &mut (dyn FnMut(News) + Send),
-    ) -> Result<Ended, MirrorError> {
-        let standing = self.look(first.as_ref()).await?;
-        let first = first.get_or_insert_with(|| standing.clone());
-        if let Some(trimmed) = standing.trimmed() {
-            if !self.options.skip_trimmed {
-                return Err(MirrorError::Trimmed { trimmed, source_id: standing.source_id });
-            }
-            tell(News::Skipped { trimmed });
+    /// Returns the number of partitions that had records to copy.
+    async fn round(&self, run: &mut Run, tell: Tell<'_>) -> Result<usize, MirrorError> {
+        if run.first_ends.is_none() {
+            self.find_named().await?;
         }
-        let end = self.options.ends_at_end.then_some(first.source_range.end);
-        tell(News::Began(standing.clone()));
-        self.copy(&standing, end, tell).await
+        let (standing, mut pairs) = self.look(&run.claimed, !run.is_compared).await?;
+        self.locked().lag = Some(standing.lag());
+        if !std::mem::replace(&mut run.is_compared, true) {
+            tell(News::Began(standing));
+        }
+        run.claimed.retain(|topic, _| {
+            let exists = pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_ok();
+            if !exists {
+                tell(News::SourceDeleted { topic: topic.clone() });
+            }
+            exists
+        });
+        let first_ends = run.first_ends.get_or_insert_with(|| {
+            let ends =
+                pairs.iter().map(|pair| pair.partitions().map(|it| ((pair.source.id, it.partition), it.source.end)));
+            ends.flatten().collect()
+        });
+        let mut turns = Vec::new();
+        for pair in &mut pairs {
+            let id = self.claim(pair).await?;
+            run.claimed.insert(pair.source.name.clone(), id);
+            let pair = &*pair;
+            for mut standing in pair.partitions() {
+                let first_end = first_ends.get(&(pair.source.id, standing.partition)).copied().unwrap_or(0);
+                if standing.destination.end < if self.options.ends_at_end { first_end } else { standing.source.end } {
+                    self.skip_trimmed(pair, &mut standing, tell).await?;
+                    turns.push((pair, standing));
+                }
+            }
+        }
+        self.for_each(&turns, |(pair, standing)| self.copy(pair, standing)).await?;
+        Ok(turns.len())
+    }
+
+    /// Makes the copy exist, name its source and have all partitions. Returns its id.
+    async fn claim(&self, pair: &mut Pair) -> Result<u32, MirrorError> {
+        let (topic, partitions) = (self.destination.topic(&pair.source.name), pair.source.partitions.len());
+        let grown = TopicChange { partitions: Some(partitions as u32), ..TopicChange::default() };
+        let claimed = TopicChange { mirror_of: Some(pair.mirror_of.clone()), ..grown.clone() };
+        let changed = match &pair.copy {
+            None => topic.create_topic(claimed).await,
+            Some(copy) if copy.mirror_of != pair.mirror_of => topic.topic_id(copy.id).set_topic(claimed).await,
+            Some(copy) if copy.partitions.len() < partitions => topic.topic_id(copy.id).set_topic(grown).await,
+            Some(copy) => return Ok(copy.id),
+        };
+        Ok(pair.copy.insert(changed.map_err(MirrorError::at(Side::Destination))?).id)
+    }
+
+    /// Moves the copy to the first offset of the source, if the copy ends before it.
+    async fn skip_trimmed(
+        &self,
+        pair: &Pair,
+        standing: &mut PartitionStanding,
+        tell: Tell<'_>,
+    ) -> Result<(), MirrorError> {
+        let Some(trimmed) = standing.trimmed() else { return Ok(()) };
+        let (topic, partition) = (standing.topic.clone(), standing.partition);
+        // A new copy begins where the source begins, and has no record to lose.
+        if trimmed.start > 0 && !self.options.skip_trimmed {
+            return Err(MirrorError::Trimmed { topic, partition, trimmed });
+        }
+        // The news comes first, because a call that fails may have had its effect.
+        tell(News::Skipped { topic, partition, trimmed: trimmed.clone() });
+        standing.destination = trimmed.end..trimmed.end;
+        self.sides(pair, partition).1.continue_at(trimmed.end).await.map_err(MirrorError::at(Side::Destination))
     }
 }

@@ -104,8 +104,8 @@ impl Group {
     }
 }
 
-fn sequence(sequence: u64) -> Conditions {
-    let producer = Some(ProducerSequence { id: "p".into(), sequence, ..ProducerSequence::default() });
+fn sequence(sequence: u32) -> Conditions {
+    let producer = Some(ProducerSequence { id: 1, epoch: 0, sequence });
     Conditions { producer, ..Conditions::default() }
 }
 

@@ -3,7 +3,9 @@
 use crate::cluster::{Group, SHORT};
 use crate::memory_log::*;
 use futures_util::future::join_all;
-use seedlog_client::{ApiError, Conditions, Delivered, Error, Outcome, Producer, ProducerOptions, ProducerSequence};
+use seedlog_client::{
+    ApiError, Conditions, Delivered, Error, Outcome, Producer, ProducerOptions, ProducerSequence, Resume,
+};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -140,7 +142,7 @@ async fn accepted_records_are_sent_although_the_producer_is_dropped() {
     let producer = producer(&group);
     let delivery = producer.send(record("a")).await.unwrap();
     drop(producer);
-    assert_eq!(clock::timeout(LIMIT, delivery).await.unwrap().unwrap(), Delivered { offset: 0, repeated: false });
+    assert_eq!(clock::timeout(LIMIT, delivery).await.unwrap().unwrap(), Delivered::default());
 }
 
 #[tokio::test]
@@ -165,15 +167,14 @@ async fn followers_forward_the_records_if_the_leader_cannot_be_reached() {
 #[tokio::test]
 async fn an_id_that_cannot_be_one_is_refused_with_the_limit() {
     let group = Group::of(1).await;
-    for id in [String::new(), "x".repeat(129)] {
-        let producer = group.cluster(&[0]).producer(ProducerOptions { id: Some(id), ..ProducerOptions::default() });
-        let error = producer.send(record("a")).await.unwrap_err();
-        assert!(matches!(error, Error::BadProducerId { max: 128, .. }), "{error}");
-    }
-    let empty = ProducerSequence { id: String::new(), sequence: 0, ..ProducerSequence::default() };
-    let conditions = Conditions { producer: Some(empty), ..Conditions::default() };
+    let resume = Some(Resume { producer_id: 1, sequences: vec![1 << 31] });
+    let producer = group.cluster(&[0]).producer(ProducerOptions { resume, ..ProducerOptions::default() });
+    let error = producer.send(record("a")).await.unwrap_err();
+    assert_eq!(error.to_string(), "the sequence is 2147483648, the limit is 2147483647");
+    let negative = ProducerSequence { id: 1 << 63, ..ProducerSequence::default() };
+    let conditions = Conditions { producer: Some(negative), ..Conditions::default() };
     let error = group.cluster(&[0]).produce_if(records(&["a"]), &conditions).await.unwrap_err();
-    assert_eq!(error, Error::BadProducerId { bytes: 0, max: 128 });
+    assert!(error.to_string().contains("the limit is 9223372036854775807"), "{error}");
     assert!(group.nodes[0].values().is_empty());
 }
 
@@ -234,7 +235,11 @@ async fn without_patience_one_with_nothing_to_do_hears_that_its_only_server_is_g
 #[tokio::test]
 async fn records_that_are_batches_of_their_own_are_known_again_when_another_producer_sends_them() {
     let group = Group::of(3).await;
-    let options = ProducerOptions { id: Some("p".into()), batch_records_max: 1, ..ProducerOptions::default() };
+    let options = ProducerOptions {
+        resume: Some(Resume { producer_id: 1, sequences: vec![0] }),
+        batch_records_max: 1,
+        ..ProducerOptions::default()
+    };
     let first = in_order(&group, &[0], options.clone()).await;
     assert_eq!(offsets(&sent(&first, &["a", "b"]).await), [Ok(0), Ok(1)]);
     let again = sent(&in_order(&group, &[1], options).await, &["a", "b", "c"]).await;

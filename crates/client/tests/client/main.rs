@@ -2,8 +2,11 @@
 
 mod cluster;
 mod cluster_producer;
+mod memory_admin;
 mod memory_log;
 mod produce;
 mod read;
 #[cfg(madsim)]
 mod simulated;
+#[cfg(not(madsim))]
+mod topics;

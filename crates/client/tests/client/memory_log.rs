@@ -1,14 +1,18 @@
 //! A log in memory. The value of a record decides how the server handles it.
 
+use crate::memory_admin::MemoryAdmin;
 use futures_util::stream::{self, BoxStream, StreamExt};
+use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::StoredBatch;
+use seedlog_api::v1::admin_server::AdminServer;
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
-    Server, Start,
+    RegisterProducerRequest, RegisterProducerResponse, Server, Start,
 };
 use seedlog_client::{Client, Dialer, Options};
+use seedlog_records::Batch;
 use seedlog_runtime::rpc::{Listener, MESSAGE_BYTES_MAX, Services, wire, wire_stream};
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -31,14 +35,16 @@ pub const END_STREAM: &str = "end stream";
 /// The server answers and then ends the stream.
 pub const LAST: &str = "last";
 
+type Batches = BTreeMap<(u64, u16, u32), ProduceResponse>;
+
 #[derive(Clone, Default)]
 pub struct MemoryLog {
     pub records: Arc<Mutex<Vec<Record>>>,
     /// The members that the server returns. If empty, the server returns only itself.
     pub servers: Arc<Mutex<Vec<Server>>>,
     pub seen: Arc<Seen>,
-    /// The answers to the batches of producers, by id and sequence.
-    pub batches: Arc<Mutex<BTreeMap<(String, u64), ProduceResponse>>>,
+    /// The answers to the batches of producers, by id, epoch and sequence.
+    pub batches: Arc<Mutex<Batches>>,
 }
 
 /// Counters of the requests, and switches for failures.
@@ -75,7 +81,9 @@ impl MemoryLog {
     }
 
     pub fn services(&self) -> Services {
-        Services::new().add(LogServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
+        Services::new()
+            .add(LogServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
+            .add(AdminServer::new(MemoryAdmin))
     }
 
     /// Starts a server, and a client with short timeouts.
@@ -111,8 +119,18 @@ impl MemoryLog {
         if first == FENCED {
             return Err(ApiError::Fenced { given: None, current: 3 });
         }
-        let batch = (request.producer_id, request.sequence);
-        let known = self.batches.lock().unwrap().get(&batch).cloned();
+        let batch = Batch::producer_of(&request.batch).map(|it| (it.id, it.epoch, it.sequence));
+        let known = batch.and_then(|batch| self.batches.lock().unwrap().get(&batch).cloned());
+        if let (Some((id, epoch, sequence)), None) = (batch, &known) {
+            let batches = self.batches.lock().unwrap();
+            let expected: u64 =
+                batches.range((id, epoch, 0)..(id, epoch + 1, 0)).map(|(_, it)| u64::from(it.count)).sum();
+            match u64::from(sequence) {
+                sequence if sequence < expected => return Err(ApiError::SequenceTooOld { sequence, expected }),
+                sequence if sequence > expected => return Err(ApiError::SequenceGap { sequence, expected }),
+                _ => {}
+            }
+        }
         let next = self.records.lock().unwrap().len() as u64;
         if let Some(expected) = request.expected_offset.filter(|expected| *expected != next && known.is_none()) {
             return Err(ApiError::ExpectedOffset { expected, next });
@@ -129,7 +147,7 @@ impl MemoryLog {
             log.extend(records.into_iter().zip(offset..).map(|(record, offset)| Record { offset, ..record }));
             ProduceResponse { offset, count, ..Default::default() }
         };
-        if !batch.0.is_empty() {
+        if let Some(batch) = batch {
             self.batches.lock().unwrap().insert(batch, answer.clone());
         }
         if first == MUTE || self.seen.silent.load(Ordering::Relaxed) {
@@ -237,6 +255,14 @@ impl Log for MemoryLog {
             Some((answer, (log, requests, value == LAST)))
         });
         Ok(Response::new(answers.boxed()))
+    }
+
+    async fn register_producer(
+        &self,
+        _: Request<RegisterProducerRequest>,
+    ) -> Result<Response<RegisterProducerResponse>, Status> {
+        self.is_there()?;
+        Ok(Response::new(RegisterProducerResponse { producer_id: seedlog_runtime::rng("id").random_range(1..1 << 63) }))
     }
 
     async fn get_servers(&self, _: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {

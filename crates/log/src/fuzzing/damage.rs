@@ -166,7 +166,7 @@ fn log(purged: bool) -> Log {
     append(vec![entry(1, 0, Kind::Membership, "members".into()), entry(1, 1, Kind::Blank, Bytes::new())]);
     append((2..20).map(|index| records(1, index)).collect());
     if purged {
-        append(vec![entry(1, 20, Kind::Command, Command::Trim { first_offset: 12 }.encode())]);
+        append(vec![entry(1, 20, Kind::Command, Command::Trim(vec![(0, 12)]).encode())]);
         append(vec![records(1, 21), records(1, 22)]);
         opened.writer.truncate_from(22).expect("nothing of it is committed");
         let rest: Vec<_> = (22..30).map(|index| records(2, index)).collect();
@@ -180,8 +180,8 @@ fn log(purged: bool) -> Log {
     opened.writer.seal().expect("no fault is injected");
     let reader = &opened.reader;
     let entries = reader.entries(reader.first_index(), u64::MAX, usize::MAX).expect("it is sound");
-    let end = opened.writer.fold.state.next_offset;
-    let records = reader.values(reader.first_offset_kept(), end, usize::MAX, usize::MAX).expect("it is sound");
+    let end = opened.writer.fold.state.default_partition().next_offset;
+    let records = reader.values(0, reader.first_offset_kept(0), end, usize::MAX, usize::MAX).expect("it is sound");
     let store = opened.writer.active.store_path.file_name().expect("a file").to_string_lossy().into_owned();
     let table = reader.segments.table();
     let before = reader.segments.checkpoint(&table, table.segments.len() - 1).expect("it is sound");

@@ -32,7 +32,7 @@ pub fn format(input: &[u8]) {
     }
     if let Some(header) = FrameHeader::decode(&frame, salt, position) {
         let again = header.encode(salt, position);
-        assert_eq!((again[..2].to_vec(), &again[4..56]), (frame[..2].to_vec(), &frame[4..56]));
+        assert_eq!((again[..2].to_vec(), &again[4..60]), (frame[..2].to_vec(), &frame[4..60]));
         whole_frame(header, bytes.get(FRAME_HEADER_BYTES..).unwrap_or_default(), salt, position, cut, bit);
     }
 }
@@ -76,8 +76,8 @@ fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cu
     assert_eq!(read(&bytes, position ^ 8), Err(FrameFault::Header));
     let bit = bit % (bytes.len() * 8);
     bytes[bit / 8] ^= 1 << (bit % 8);
-    // No checksum covers the last four bytes of the header and the padding. They are not used.
-    let unused = (60..64).contains(&(bit / 8)) || bit / 8 >= FRAME_HEADER_BYTES + payload.len();
+    // No checksum covers the padding. It is not used.
+    let unused = bit / 8 >= FRAME_HEADER_BYTES + payload.len();
     assert_eq!(read(&bytes, position).is_ok(), unused, "bit {bit}");
 }
 
@@ -101,8 +101,8 @@ fn repaired(bytes: &[u8], salt: u64, position: u64) -> (Vec<u8>, Vec<u8>, Vec<u8
 
     let mut frame = padded_to(FRAME_HEADER_BYTES);
     frame[0] = BLANK.encode(salt, position)[0];
-    let crc = crc_in_place(&frame[..56], salt, position);
-    frame[56..60].copy_from_slice(&crc.to_le_bytes());
+    let crc = crc_in_place(&frame[..60], salt, position);
+    frame[60..].copy_from_slice(&crc.to_le_bytes());
     (store, batch, frame)
 }
 
@@ -110,9 +110,8 @@ const BLANK: FrameHeader = FrameHeader {
     kind: Kind::Blank,
     payload_length: 0,
     id: EntryId { term: 0, index: 0 },
-    first_offset: 0,
+    placement: crate::Placement::NONE,
     time_ms: 0,
     batch: 0,
-    count: 0,
     payload_crc: 0,
 };

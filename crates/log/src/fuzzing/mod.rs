@@ -34,8 +34,9 @@ const FOLDED_MAX: u64 = 1 << 40;
 pub fn payloads(payload: &[u8]) {
     let payload = Bytes::copy_from_slice(payload);
     match (Append::decode(&payload), Append::inspect(&payload)) {
-        (Ok(batch), Ok((conditions, count))) => {
-            assert_eq!((&batch.conditions, batch.batch.count()), (&conditions, count));
+        (Ok(batch), Ok(header)) => {
+            assert_eq!((batch.conditions, batch.batch.count()), (header.conditions, header.count));
+            assert_eq!((batch.partition, batch.batch.producer()), (header.partition, header.producer));
             assert_eq!(batch.encode(), payload);
         }
         (decoded, inspected) => assert_eq!(decoded.unwrap_err(), inspected.unwrap_err()),
@@ -56,7 +57,7 @@ pub fn checkpoint(input: &[u8]) {
     let length = input.u16().into();
     let Ok(mut checkpoint) = Checkpoint::decode(input.take(length)) else { return };
     round_trip(&checkpoint, &mut input);
-    if checkpoint.next_index().max(checkpoint.state.next_offset) > NUMBER_MAX - FOLDED_MAX {
+    if largest_number(&checkpoint) > NUMBER_MAX - FOLDED_MAX {
         return;
     }
     while !input.is_empty() {
@@ -67,13 +68,19 @@ pub fn checkpoint(input: &[u8]) {
         let entry = Entry { id, kind, time_ms, payload: Bytes::copy_from_slice(input.take(length)).into() };
         let before = checkpoint.clone();
         match checkpoint.apply(&entry) {
-            Ok(outcome) => {
+            Ok(_) => {
                 let (was, is) = (&before.state, &checkpoint.state);
-                assert_eq!(is.next_offset, was.next_offset + u64::from(outcome.count()));
-                assert!(is.time_ms >= was.time_ms.max(entry.time_ms) && is.first_offset >= was.first_offset);
-                assert!(
-                    is.first_offset <= is.next_offset && is.fence.token >= was.fence.token && is.level >= was.level
-                );
+                let placement = was.decide(&entry).expect("it was applied").placement;
+                assert_eq!(is.appended_records, was.appended_records + u64::from(placement.count));
+                assert!(is.time_ms >= was.time_ms.max(entry.time_ms) && is.level >= was.level);
+                for (was, is) in was
+                    .topics
+                    .partitions()
+                    .filter_map(|it| was.topics.with_settings(it.id).zip(is.topics.with_settings(it.id)))
+                {
+                    assert!(is.0.first_offset >= was.0.first_offset && is.0.next_offset >= was.0.next_offset);
+                    assert!(is.1.fence.token >= was.1.fence.token);
+                }
                 if is.level > FeatureLevel::SUPPORTED {
                     // No node goes on from here, because this version is too old.
                     return;
@@ -86,6 +93,12 @@ pub fn checkpoint(input: &[u8]) {
             }
         }
     }
+}
+
+fn largest_number(checkpoint: &Checkpoint) -> u64 {
+    let state = &checkpoint.state;
+    let of_partitions = state.topics.partitions().map(|it| it.next_offset.max(it.appended_bytes));
+    of_partitions.chain([state.appended_records, state.topics.kept_records()]).fold(checkpoint.next_index(), u64::max)
 }
 
 fn round_trip(checkpoint: &Checkpoint, input: &mut Input<'_>) {

@@ -194,8 +194,12 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
     } else {
         (first_index..next_index).map(entry).collect()
     };
-    let (first_offset, end_offset) = (reader.first_offset_kept(), fold.state.next_offset);
-    let record = |offset| match reader.values(offset, end_offset, 1, usize::MAX) {
+    let (first_offset, end_offset) = (reader.first_offset_kept(0), fold.state.default_partition().next_offset);
+    // A mirror can skip offsets before the trim point.
+    let appended = fold.state.appended_records.saturating_sub(reader.first_checkpoint().state.appended_records);
+    let has_gap = end_offset.saturating_sub(first_offset) > appended;
+    let first_offset = if has_gap { fold.state.default_partition().first_offset } else { first_offset };
+    let record = |offset| match reader.values(0, offset, end_offset, 1, usize::MAX) {
         Ok(records) => {
             assert!(!whole || records.len() == 1, "record {offset} of {first_offset}..{end_offset}");
             records.into_iter().next().inspect(|record| assert_eq!(record.offset, offset))
@@ -206,7 +210,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
         }
     };
     let records: Vec<_> = if whole {
-        let all = reader.values(first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
+        let all = reader.values(0, first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, end_offset - first_offset);
         let (some, last) = (all.len() / 2, all.len().saturating_sub(1));
         for at in [0, some, last].into_iter().filter(|at| *at < all.len()) {
@@ -214,7 +218,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
         }
         for time_ms in [0, 1, fold.state.time_ms / 2, fold.state.time_ms, u64::MAX] {
             let wanted = all.iter().find(|record| record.append_time_ms >= time_ms).map(|record| record.offset);
-            let found = reader.offset_at(time_ms, end_offset).expect("all was checked");
+            let found = reader.offset_at(0, first_offset..end_offset, time_ms).expect("all was checked");
             assert_eq!(found, wanted.unwrap_or(end_offset), "the first record at or after {time_ms}");
         }
         all.into_iter().map(Some).collect()

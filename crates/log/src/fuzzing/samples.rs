@@ -2,25 +2,30 @@
 
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
-use crate::state::batch::{Append, Conditions, ProducerSequence};
+use crate::state::batch::{Append, Conditions};
 use crate::state::checkpoint::Checkpoint;
-use crate::state::command::{Command, Fence, Retention};
+use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::state::level::FeatureLevel;
+use crate::{Placement, TopicChange};
 use bytes::Bytes;
+use seedlog_records::{Batch, ProducerSequence};
 
 /// Pairs of fuzz target and input.
 pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let mut samples = Vec::new();
     let batches = batches().into_iter().map(|batch| batch.encode());
     let commands = [
-        Command::Trim { first_offset: 3 },
-        Command::Fence(Fence { token: 5, required: true }),
-        Command::SetRetention(Retention { bytes_max: 1 << 30, age_ms_max: 60_000 }),
+        Command::CreateTopic { name: "t".into(), settings: TopicChange { partitions: Some(2), ..Default::default() } },
+        Command::SetTopic { topic: 1, change: TopicChange { mirror_of: Some("m".into()), ..Default::default() } },
+        Command::ContinueAt { partition: 2, offset: 1 },
+        Command::Trim(vec![(0, 3)]),
+        Command::DeleteTopic { topic: 7 },
+        Command::RegisterProducer { id: 1 },
         Command::CountTime { term: 1, ms: 60_000 },
         Command::RaiseLevel { term: 1, level: FeatureLevel::SUPPORTED },
     ];
-    let payloads: Vec<Bytes> = batches.chain(commands.map(Command::encode)).collect();
+    let payloads: Vec<Bytes> = commands.iter().map(Command::encode).chain(batches).collect();
     samples.extend(payloads.iter().map(|payload| ("payloads", payload.to_vec())));
     samples.extend(headers().into_iter().map(|header| ("format", header)));
     samples.push(("checkpoint", sized(&[], &Checkpoint::default().encode())));
@@ -31,12 +36,11 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 fn batches() -> [Append; 3] {
-    let producer =
-        ProducerSequence { id: "p".into(), sequence: 0, gap_allowed: true, known_end: Some(0), generated: true };
-    let all = Conditions { producer: Some(producer), expected_offset: Some(1), fencing_token: Some(7) };
+    let batch = Batch::from_iter(["", "two"]).with_producer(Some(ProducerSequence { id: 1, epoch: 1, sequence: 0 }));
+    let conditions = Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror: true };
     [
         Append::from(vec![Bytes::from_static(b"one")]),
-        Append { conditions: all, ..vec![Bytes::new(), Bytes::from_static(b"two")].into() },
+        Append { partition: 2, conditions, batch },
         Append::from(Vec::new()),
     ]
 }
@@ -62,10 +66,9 @@ fn headers() -> Vec<Vec<u8>> {
         kind: Kind::Membership,
         payload_length: payload.len() as u32,
         id: EntryId { term: 2, index: 5 },
-        first_offset: 9,
+        placement: Placement::NONE,
         time_ms: 77,
         batch: 3,
-        count: 0,
         payload_crc: crc32c(payload),
     };
     let whole_frame = [&frame.encode(SALT, position)[..], payload, &[0]].concat();
@@ -82,7 +85,7 @@ fn scripts(checkpoint: &Checkpoint) -> Vec<Vec<u8>> {
     let produced = frame(0, &[1, 0, 1, 1, b'e']);
     let blank = frame(1, &[0]);
     let trim = frame(3, &[0, 1]);
-    let fence = frame(3, &[4, 3]);
+    let fence = frame(3, &[1, 3]);
     let next_segment = [2, 0, 0];
     let one = [&BATCH[..], &blank, &records, &BATCH, &produced, &trim, &[1, 9]].concat();
     let two = [&one[..], &next_segment, &BATCH, &records, &fence, &next_segment, &BATCH, &records].concat();

@@ -7,12 +7,14 @@ use crate::config::Config;
 use crate::purge::START_MAGIC;
 use crate::segment::files::STATE_MAGIC;
 use crate::segment::format::{BatchHeader, FrameHeader, NUMBER_MAX, StoreHeader, padded};
-use crate::state::batch::{Append, Conditions, ProducerSequence};
+use crate::state::batch::{Append, Conditions};
 use crate::state::checkpoint::Checkpoint;
-use crate::state::command::{Command, Fence, Retention};
+use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::state::level::{FeatureLevel, needed_level};
+use crate::{Placement, TopicChange};
 use bytes::Bytes;
+use seedlog_records::{Batch, ProducerSequence};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use std::path::Path;
 
@@ -36,7 +38,7 @@ pub fn store(input: &[u8]) -> bool {
     if flags & 1 != 0 {
         let length = input.u16().into();
         let checkpoint = Checkpoint::decode(input.take(length)).ok();
-        script.fold = checkpoint.filter(|read| read.next_index().max(read.state.next_offset) < FAR).unwrap_or_default();
+        script.fold = checkpoint.filter(|read| super::largest_number(read) < FAR).unwrap_or_default();
     }
     let first_index = script.fold.next_index();
     let start = if flags & 4 != 0 {
@@ -147,15 +149,18 @@ impl Script {
         let entry = Entry { payload, ..entry };
         let mut after = self.fold.clone();
         let outcome = after.apply(&entry);
-        let count = outcome.as_ref().map_or(0, |outcome| outcome.count());
+        let placement = self.fold.state.decide(&entry).map_or(Placement::NONE, |step| step.placement);
         let header = FrameHeader {
             kind: entry.kind,
             payload_length: entry.payload.len() as u32,
             id: entry.id,
-            first_offset: input.nudged(self.fold.state.next_offset),
+            placement: Placement {
+                first_offset: input.nudged(placement.first_offset),
+                count: input.nudged(placement.count.into()) as u32,
+                ..placement
+            },
             time_ms: input.nudged(after.state.time_ms.max(entry.time_ms)),
             batch: input.nudged(self.batch),
-            count: input.nudged(count.into()) as u32,
             payload_crc: entry.payload.crc(),
         };
         let position = self.position();
@@ -164,8 +169,8 @@ impl Script {
         self.put(&vec![0; padded(entry.payload.len()) - entry.payload.len()]);
         let right = entry.id.index == self.fold.next_index()
             && entry.id.term >= self.fold.last.map_or(0, |last| last.term)
-            && (header.first_offset, header.time_ms) == (self.fold.state.next_offset, after.state.time_ms)
-            && (header.batch, header.count) == (self.batch, count);
+            && (header.placement, header.time_ms) == (placement, after.state.time_ms)
+            && header.batch == self.batch;
         if right && outcome.is_ok() {
             self.fold = after;
         }
@@ -182,26 +187,31 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
             return payload;
         }
     }
+    let (id, same) = (u32::from(flags >> 6), TopicChange::default());
     match kind {
         Kind::Blank => Bytes::new(),
         Kind::Membership => Bytes::copy_from_slice(&flags.to_le_bytes()),
-        Kind::Command => match flags % 4 {
-            0 => Command::Trim { first_offset: input.u8().into() },
-            1 => Command::Fence(Fence { token: input.u8().into(), required: flags & 4 != 0 }),
-            2 => Command::SetRetention(Retention { bytes_max: input.u8().into(), age_ms_max: 0 }),
-            _ => Command::CountTime { term: 1, ms: input.u8().into() },
+        Kind::Command => match (flags % 8, input.u8()) {
+            (0, offset) => Command::Trim(vec![(id, offset.into())]),
+            (1, token) => {
+                Command::SetTopic { topic: id, change: TopicChange { fencing_token: Some(token.into()), ..same } }
+            }
+            (2, name) => {
+                Command::CreateTopic { name: name.to_string(), settings: TopicChange { partitions: Some(id), ..same } }
+            }
+            (3, _) => Command::DeleteTopic { topic: id },
+            (4, id) => Command::RegisterProducer { id: u64::from(id & 2) },
+            (_, ms) => Command::CountTime { term: 1, ms: ms.into() },
         }
         .encode(),
         Kind::Records => {
-            let producer = ProducerSequence {
-                id: Bytes::from(vec![b'p' + (flags >> 6); 1]),
-                sequence: if flags & 1 != 0 { input.u8().into() } else { 0 },
-                gap_allowed: flags & 2 != 0,
-                known_end: (flags & 16 != 0).then(|| input.u8().into()),
-                generated: flags & 32 != 0,
-            };
+            let producer = (flags & 1 != 0).then(|| ProducerSequence {
+                id: u64::from(flags & 2),
+                epoch: u16::from(flags & 16),
+                sequence: input.u8().into(),
+            });
             let conditions = Conditions {
-                producer: (flags & 1 != 0).then_some(producer),
+                mirror: flags & 32 != 0,
                 expected_offset: (flags & 4 != 0).then(|| input.u8().into()),
                 fencing_token: (flags & 8 != 0).then(|| input.u8().into()),
             };
@@ -210,7 +220,8 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
                 let length = usize::from(input.u8() % 40);
                 Bytes::copy_from_slice(input.take(length))
             };
-            Append { conditions, batch: (0..count).map(record).collect() }.encode()
+            let batch = (0..count).map(record).collect::<Batch>().with_producer(producer);
+            Append { partition: id, conditions, batch }.encode()
         }
     }
 }

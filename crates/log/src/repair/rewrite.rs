@@ -114,17 +114,16 @@ impl StoreRewrite<'_> {
     fn check(&self, fold: &mut Checkpoint, entries: &[Entry], store: &Path) -> Result<(), OpenError> {
         for entry in entries {
             let index = entry.id.index;
-            let first_offset = fold.state.next_offset;
-            let outcome =
-                fold.apply(entry).map_err(|_| bad_copy(store, index..index + 1, "the copy does not decode"))?;
+            let step =
+                fold.state.decide(entry).map_err(|_| bad_copy(store, index..index + 1, "the copy does not decode"))?;
             let same = self.salvage.header(index).is_none_or(|header| {
                 header.id == entry.id
                     && header.kind == entry.kind
                     && header.payload_crc == crc32c(&entry.payload)
-                    && header.first_offset == first_offset
-                    && header.count == outcome.count()
-                    && header.time_ms == fold.state.time_ms
+                    && header.placement == step.placement
+                    && header.time_ms == step.time_ms
             });
+            fold.apply_step(entry, step);
             if !same {
                 return Err(bad_copy(store, index..index + 1, "the copy differs from the header of the lost entry"));
             }

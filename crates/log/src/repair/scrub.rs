@@ -94,8 +94,7 @@ impl SegmentScrub {
         let StoreHeader { first_index, salt, .. } = StoreHeader::decode(&header)?;
         ((first_index, salt) == (segment.first_index, segment.salt)).then_some(())?;
         // A start reads only the newest states, so nobody else would notice that this one is damaged.
-        let state = read_state(&**disk, dir, first_index).ok()??.state;
-        (state.next_offset == segment.first_offset).then_some(())?;
+        read_state(&**disk, dir, first_index).ok()??;
         Some(SegmentScrub { segment, file, position: STORE_HEADER_BYTES, next_index: first_index, batch: 0, end })
     }
 

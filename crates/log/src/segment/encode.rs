@@ -42,20 +42,19 @@ pub(crate) fn batch(
             let bytes = entry.payload.len();
             return Err(WriteError::TooLarge { id: entry.id, bytes, max: PAYLOAD_BYTES_MAX });
         }
-        let first_offset = fold.state.next_offset;
-        let outcome = fold.apply(entry).map_err(|error| WriteError::Payload { id: entry.id, error })?;
+        let step = fold.state.decide(entry).map_err(|error| WriteError::Payload { id: entry.id, error })?;
         let position = place.position + bytes.len() as u64;
         let header = FrameHeader {
             kind: entry.kind,
             payload_length: entry.payload.len() as u32,
             id: entry.id,
-            first_offset,
-            time_ms: fold.state.time_ms,
+            placement: step.placement,
+            time_ms: step.time_ms,
             batch: place.number,
-            count: outcome.count(),
             payload_crc: entry.payload.crc(),
         };
-        rows.push(Row { position, first_offset });
+        fold.apply_step(entry, step);
+        rows.push(Row::new(position, header.placement));
         bytes.extend_from_slice(&header.encode(place.salt, position));
         bytes.extend_from_slice(&entry.payload);
         bytes.resize(padded(bytes.len()), 0);

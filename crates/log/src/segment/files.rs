@@ -3,7 +3,7 @@
 use crate::atomic_file;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
-use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, FrameHeader, STORE_HEADER_BYTES, StoreHeader};
+use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::index::{Index, Row};
 use crate::segment::name::path;
 use crate::segment::scan::{Scan, scan_file};
@@ -116,20 +116,17 @@ pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Resul
     }
 }
 
-/// What the first sector of a store says, and the length of the store.
+/// The header and the length of a store.
 pub(crate) struct StoreStart {
     pub header: StoreHeader,
-    /// `None` if the segment is empty, or if the header of its first frame is damaged.
-    pub first_frame: Option<FrameHeader>,
     pub bytes: u64,
 }
 
-/// Reads the first sector of a store, and checks its header against the file's name.
+/// Reads the header and the length of a store, and checks the header against the file's name.
 pub(crate) fn read_store_start(disk: &dyn Disk, path: &Path, first_index: u64) -> Result<StoreStart, OpenError> {
-    const SECTOR_BYTES: usize = 512;
     let io = |error| OpenError::Io { what: "read", path: path.to_owned(), error };
     let file = disk.open(path, OpenMode::Read).map_err(io)?;
-    let mut bytes = [0; SECTOR_BYTES];
+    let mut bytes = [0; STORE_HEADER_BYTES as usize];
     match file.read_exact_at(&mut bytes, 0) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
         result => result.map_err(io)?,
@@ -137,14 +134,7 @@ pub(crate) fn read_store_start(disk: &dyn Disk, path: &Path, first_index: u64) -
     let header = StoreHeader::decode(&bytes)
         .filter(|header| header.first_index == first_index)
         .ok_or(OpenError::DamagedFile { path: path.to_owned(), what: "its header is damaged" })?;
-    let mut position = STORE_HEADER_BYTES as usize;
-    // Usually one batch header comes before the first frame. There are more after a truncation.
-    while BatchHeader::decode(&bytes[position..], header.salt, position as u64).is_some() {
-        position += BATCH_HEADER_BYTES;
-    }
-    let first_frame = FrameHeader::decode(&bytes[position..], header.salt, position as u64);
-    let first_frame = first_frame.filter(|frame| frame.id.index == first_index);
-    Ok(StoreStart { header, first_frame, bytes: file.len().map_err(io)? })
+    Ok(StoreStart { header, bytes: file.len().map_err(io)? })
 }
 
 /// Reads the header of a store, and checks it against the file's name.

@@ -17,12 +17,13 @@
 //!                                                          40  batch number      u64
 //!                                                          48  record count      u32
 //!                                                          52  CRC of payload    u32
-//!                                                          56  CRC of header     u32
-//!                                                          60  zeros             4
+//!                                                          56  partition id      u32
+//!                                                          60  CRC of header     u32
 //! ```
 //!
 //! - The checksums are CRC-32C. Those of batch and frame headers also cover the store's salt and the header's position.
 //!   So bytes of a record, leftovers, and bytes that the disk wrote to a wrong place never pass for a header.
+//! - The first offset counts in the partition. An entry that appended no records has the partition id 2^32 - 1.
 //! - `committed` is 0 if no entry is committed. Otherwise it is 1 + min(committed index, last synced index).
 //! - A batch can have fewer frames than its header says, after a truncation or a cut torn tail. The header of the next
 //!   batch then stands where the next frame would start.
@@ -31,6 +32,7 @@ use crate::identity::Identity;
 use crate::state::checked::CheckedBytes;
 pub use crate::state::checked::crc32c;
 use crate::state::entry::{Entry, EntryId, Kind};
+use crate::state::partition::Placement;
 use bytes::Bytes;
 
 pub const STORE_HEADER_BYTES: u64 = 64;
@@ -141,11 +143,9 @@ pub struct FrameHeader {
     pub kind: Kind,
     pub payload_length: u32,
     pub id: EntryId,
-    /// Offset of the entry's first record. For an entry without records, the offset of the next record.
-    pub first_offset: u64,
+    pub placement: Placement,
     pub time_ms: u64,
     pub batch: u64,
-    pub count: u32,
     pub payload_crc: u32,
 }
 
@@ -157,29 +157,33 @@ impl FrameHeader {
         out[4..8].copy_from_slice(&self.payload_length.to_le_bytes());
         out[8..16].copy_from_slice(&self.id.term.to_le_bytes());
         out[16..24].copy_from_slice(&self.id.index.to_le_bytes());
-        out[24..32].copy_from_slice(&self.first_offset.to_le_bytes());
+        out[24..32].copy_from_slice(&self.placement.first_offset.to_le_bytes());
         out[32..40].copy_from_slice(&self.time_ms.to_le_bytes());
         out[40..48].copy_from_slice(&self.batch.to_le_bytes());
-        out[48..52].copy_from_slice(&self.count.to_le_bytes());
+        out[48..52].copy_from_slice(&self.placement.count.to_le_bytes());
         out[52..56].copy_from_slice(&self.payload_crc.to_le_bytes());
-        let crc = crc_in_place(&out[..56], salt, position);
-        out[56..60].copy_from_slice(&crc.to_le_bytes());
+        out[56..60].copy_from_slice(&self.placement.partition.to_le_bytes());
+        let crc = crc_in_place(&out[..60], salt, position);
+        out[60..].copy_from_slice(&crc.to_le_bytes());
         out
     }
 
     pub fn decode(bytes: &[u8], salt: u64, position: u64) -> Option<FrameHeader> {
         let bytes = bytes.get(..FRAME_HEADER_BYTES)?;
-        if bytes[0] != FRAME_MAGIC || crc_in_place(&bytes[..56], salt, position) != u32_at(bytes, 56) {
+        if bytes[0] != FRAME_MAGIC || crc_in_place(&bytes[..60], salt, position) != u32_at(bytes, 60) {
             return None;
         }
         let header = FrameHeader {
             kind: Kind::from_u8(bytes[1])?,
             payload_length: u32_at(bytes, 4),
             id: EntryId { term: u64_at(bytes, 8), index: u64_at(bytes, 16) },
-            first_offset: u64_at(bytes, 24),
+            placement: Placement {
+                partition: u32_at(bytes, 56),
+                first_offset: u64_at(bytes, 24),
+                count: u32_at(bytes, 48),
+            },
             time_ms: u64_at(bytes, 32),
             batch: u64_at(bytes, 40),
-            count: u32_at(bytes, 48),
             payload_crc: u32_at(bytes, 52),
         };
         (header.payload_length as usize <= PAYLOAD_BYTES_MAX).then_some(header)
@@ -242,10 +246,9 @@ mod tests {
             kind: Kind::Records,
             payload_length: payload.len() as u32,
             id: EntryId { term: 3, index: 9 },
-            first_offset: 4,
+            placement: Placement { partition: 1, first_offset: 4, count: 2 },
             time_ms: 77,
             batch: 6,
-            count: 2,
             payload_crc: crc32c(payload),
         };
         let mut bytes = header.encode(salt, position).to_vec();
@@ -268,8 +271,8 @@ mod tests {
         for bit in 0..good.len() * 8 {
             let mut bytes = good.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            // No checksum covers the last four bytes of the header and the padding. They are not used.
-            let unused = (60..64).contains(&(bit / 8)) || bit / 8 >= 64 + b"payload!x".len();
+            // No checksum covers the padding. It is not used.
+            let unused = bit / 8 >= 64 + b"payload!x".len();
             let read = Frame::decode(&Bytes::from(bytes), 1, 64);
             assert_eq!(read.is_ok(), unused, "bit {bit}");
         }

@@ -3,6 +3,7 @@
 
 use crate::segment::format::{Frame, FrameFault, FrameHeader, padded};
 use crate::state::entry::Entry;
+use crate::state::partition::Placement;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// Adds the frame of `entry` to `out`.
@@ -14,9 +15,8 @@ pub fn put_frame(out: &mut BytesMut, entry: &Entry) {
         time_ms: entry.time_ms,
         payload_crc: entry.payload.crc(),
         // The reader computes these from the entries before this one.
-        first_offset: 0,
+        placement: Placement::NONE,
         batch: 0,
-        count: 0,
     };
     out.put_slice(&header.encode(0, 0));
     out.put_slice(&entry.payload);

@@ -2,9 +2,11 @@
 //! frame at its position only if the frame contains the right entry.
 //!
 //! ```text
-//! row: | position in the store u64 | first offset u64 |   little endian
+//! row: | position in the store / 8 u32 | partition id u32 | first offset u64 |   little endian
 //! ```
 
+use crate::state::partition::{PartitionId, Placement};
+use bytes::Buf;
 use seedlog_runtime::disk::{Disk, File, Map, OpenMode};
 use std::io;
 use std::path::Path;
@@ -18,7 +20,14 @@ const READ_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Row {
     pub position: u64,
+    pub partition: PartitionId,
     pub first_offset: u64,
+}
+
+impl Row {
+    pub fn new(position: u64, Placement { partition, first_offset, .. }: Placement) -> Row {
+        Row { position, partition, first_offset }
+    }
 }
 
 pub(crate) struct Index {
@@ -59,18 +68,17 @@ impl Index {
     pub fn get(&self, row: u32) -> Row {
         let mut bytes = [0; ROW_BYTES];
         self.map.read(row as usize * ROW_BYTES, &mut bytes);
-        let (position, first_offset) = bytes.split_at(8);
-        Row {
-            position: u64::from_le_bytes(position.try_into().expect("eight bytes")),
-            first_offset: u64::from_le_bytes(first_offset.try_into().expect("eight bytes")),
-        }
+        let mut fields = &bytes[..];
+        let position = u64::from(fields.get_u32_le()) * 8;
+        Row { position, partition: fields.get_u32_le(), first_offset: fields.get_u64_le() }
     }
 
     /// # Panics
     /// If `row` is not below [`Index::rows`].
     pub fn put(&self, row: u32, value: Row) {
         let mut bytes = [0; ROW_BYTES];
-        bytes[..8].copy_from_slice(&value.position.to_le_bytes());
+        bytes[..4].copy_from_slice(&((value.position / 8) as u32).to_le_bytes());
+        bytes[4..8].copy_from_slice(&value.partition.to_le_bytes());
         bytes[8..].copy_from_slice(&value.first_offset.to_le_bytes());
         self.map.write(row as usize * ROW_BYTES, &bytes);
     }

@@ -31,15 +31,9 @@ pub(crate) struct Scan {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BadBytes {
     pub what: &'static str,
-    /// A sound batch after the bad bytes, with a higher number. It proves that the bad bytes had been synced.
-    pub later: Option<LaterBatch>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LaterBatch {
-    pub first_index: u64,
-    /// `None` if no sound frame follows the batch header.
-    pub first_offset: Option<u64>,
+    /// The first index of a sound batch after the bad bytes, with a higher number. That batch proves that the bad bytes
+    /// had been synced.
+    pub later: Option<u64>,
 }
 
 fn read_whole(file: &dyn File) -> Result<Bytes, Unreadable> {
@@ -116,7 +110,7 @@ impl Scan {
     fn frame(&mut self, bytes: &mut Window<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
         let frame = bytes.frame(salt, self.end).map_err(|_| "a frame fails its checksum")?;
         let header = frame.header;
-        let (next_index, next_offset) = (self.after.next_index(), self.after.state.next_offset);
+        let next_index = self.after.next_index();
         let term_before = self.after.last.map_or(0, |last| last.term);
         if header.batch != batch || header.id.index != next_index || header.id.term < term_before {
             return Err("a frame does not follow the one before it");
@@ -124,12 +118,11 @@ impl Scan {
         let entry = frame.into_entry();
         let step = self.after.state.decide(&entry).map_err(|_| "an entry does not decode")?;
         // When the entry was appended, the writer took these values from the same fold.
-        if header.first_offset != next_offset || header.count != step.outcome.count() || header.time_ms != step.time_ms
-        {
-            return Err("a frame has a wrong offset, record count or time");
+        if header.placement != step.placement || header.time_ms != step.time_ms {
+            return Err("a frame has a wrong partition, offset, record count or time");
         }
         self.after.apply_step(&entry, step);
-        self.rows.push(Row { position: self.end, first_offset: next_offset });
+        self.rows.push(Row::new(self.end, header.placement));
         self.end += header.frame_length() as u64;
         Ok(())
     }
@@ -137,13 +130,7 @@ impl Scan {
     fn bad(&self, bytes: &mut Window<'_>, salt: u64, what: &'static str) -> BadBytes {
         let later = (self.end..bytes.end()).step_by(8).find_map(|position| {
             let batch = bytes.batch_header(salt, position)?;
-            (batch.number > self.number()).then(|| {
-                let first = bytes.frame(salt, position + BATCH_HEADER_BYTES as u64).ok();
-                LaterBatch {
-                    first_index: batch.first_index,
-                    first_offset: first.map(|frame| frame.header.first_offset),
-                }
-            })
+            (batch.number > self.number()).then_some(batch.first_index)
         });
         BadBytes { what, later }
     }
@@ -170,7 +157,7 @@ impl Scan {
     /// The damage of this store; `None` if all synced bytes are sound. `next` is the first index of the next segment.
     pub fn damage(&self, store: &Path, next: Option<u64>) -> Option<Damage> {
         let first_index = self.after.next_index();
-        let later = self.bad.as_ref().and_then(|bad| bad.later.clone());
+        let later = self.bad.as_ref().and_then(|bad| bad.later);
         let missing_before_next = next.is_some_and(|next| next != first_index);
         if later.is_none() && !missing_before_next {
             return None;
@@ -180,9 +167,7 @@ impl Scan {
             position: self.end,
             what: self.bad.as_ref().map_or("entries are missing", |bad| bad.what),
             first_index,
-            next_index: later.as_ref().map(|later| later.first_index).or(next),
-            first_offset: self.after.state.next_offset,
-            next_offset: later.and_then(|later| later.first_offset),
+            next_index: later.or(next),
         })
     }
 }

@@ -4,24 +4,24 @@
 //! record is the sum of the time counts that began after the record was appended. A time count begins after all earlier
 //! ones are in the log. So only the first one behind a record may have begun before the record, and it does not count.
 
-use bytes::{Buf, BufMut, BytesMut};
+use serde::{Deserialize, Serialize};
 
-/// Marks are at least this part of the age limit apart. So a record may stay longer than the limit by this part.
+/// A record counts as younger than it is by at most this part of its age. So one list of marks serves all age limits.
 const PRECISION: u64 = 16;
 
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Ages {
     /// The sum of all time counts, in milliseconds.
     counted_ms: u64,
-    /// In the order of the log. At most one of them has reached the age limit.
+    /// In the order of the log. Old marks are further apart, so their number grows with the logarithm of the time.
     marks: Vec<Mark>,
 }
 
-/// All records before `next_offset` were in the log when the sum of the time counts reached `counted_ms`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// All entries before `next_index` were in the log when the sum of the time counts reached `counted_ms`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Mark {
     counted_ms: u64,
-    next_offset: u64,
+    next_index: u64,
 }
 
 impl Ages {
@@ -30,49 +30,33 @@ impl Ages {
         self.counted_ms
     }
 
-    /// The offset before which all records have at least this age.
+    /// The index before which all entries have at least this age.
     pub fn older_than(&self, age_ms: u64) -> u64 {
-        let old = self.marks.iter().rev().find(|mark| self.counted_ms - mark.counted_ms >= age_ms);
-        old.map_or(0, |mark| mark.next_offset)
+        let old = self.marks.partition_point(|mark| self.counted_ms - mark.counted_ms >= age_ms);
+        self.marks[..old].last().map_or(0, |mark| mark.next_index)
     }
 
-    /// Adds a time count to the log that ends at `next_offset`.
-    pub(crate) fn count(&mut self, ms: u64, next_offset: u64, age_ms_max: u64) {
+    /// Adds a time count to the log whose records end before the entry `next_index`.
+    pub(crate) fn count(&mut self, ms: u64, next_index: u64) {
         self.counted_ms = self.counted_ms.saturating_add(ms);
-        if self.marks.last().is_none_or(|last| last.next_offset < next_offset) {
-            if let [.., before, last] = self.marks[..]
-                && last.counted_ms - before.counted_ms < age_ms_max / PRECISION
+        if self.marks.last().is_none_or(|last| last.next_index < next_index) {
+            self.marks.push(Mark { counted_ms: self.counted_ms, next_index });
+        }
+        // The entries of a removed mark get the age of the next one.
+        for mark in std::mem::take(&mut self.marks) {
+            if let [.., before, _] = self.marks[..]
+                && mark.counted_ms - before.counted_ms <= (self.counted_ms - mark.counted_ms) / PRECISION
             {
                 self.marks.pop();
             }
-            self.marks.push(Mark { counted_ms: self.counted_ms, next_offset });
-        }
-        // The newest mark that has reached the limit also covers the records before the older marks.
-        let old = self.marks.partition_point(|mark| self.counted_ms - mark.counted_ms >= age_ms_max);
-        self.marks.drain(..old.saturating_sub(1));
-    }
-
-    /// `| sum u64 | marks u32 | each: sum u64, next offset u64 |`
-    pub(crate) fn encode(&self, out: &mut BytesMut) {
-        out.put_u64_le(self.counted_ms);
-        out.put_u32_le(self.marks.len() as u32);
-        for Mark { counted_ms, next_offset } in &self.marks {
-            out.put_u64_le(*counted_ms);
-            out.put_u64_le(*next_offset);
+            self.marks.push(mark);
         }
     }
 
-    pub(crate) fn decode(rest: &mut &[u8]) -> Option<Ages> {
-        let mut ages = Ages { counted_ms: rest.try_get_u64_le().ok()?, marks: Vec::new() };
-        for _ in 0..rest.try_get_u32_le().ok()? {
-            let (counted_ms, next_offset) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
-            let follows = |last: &Mark| last.counted_ms <= counted_ms && last.next_offset < next_offset;
-            if counted_ms > ages.counted_ms || !ages.marks.last().is_none_or(follows) {
-                return None;
-            }
-            ages.marks.push(Mark { counted_ms, next_offset });
-        }
-        Some(ages)
+    /// Whether the fold can have computed these decoded marks.
+    pub(crate) fn is_consistent(&self) -> bool {
+        self.marks.is_sorted_by(|a, b| a.counted_ms <= b.counted_ms && a.next_index < b.next_index)
+            && self.marks.last().is_none_or(|last| last.counted_ms <= self.counted_ms)
     }
 }
 
@@ -86,11 +70,11 @@ mod tests {
     #[test]
     fn the_count_that_runs_while_a_record_is_appended_does_not_make_it_older() {
         let mut ages = Ages::default();
-        ages.count(9 * WEEK, 5, 2 * MINUTE);
+        ages.count(9 * WEEK, 5);
         assert_eq!((ages.older_than(0), ages.older_than(1)), (5, 0));
-        ages.count(MINUTE, 7, 2 * MINUTE);
+        ages.count(MINUTE, 7);
         assert_eq!((ages.older_than(MINUTE), ages.older_than(MINUTE + 1)), (5, 0));
-        ages.count(MINUTE, 7, 2 * MINUTE);
+        ages.count(MINUTE, 7);
         assert_eq!((ages.older_than(2 * MINUTE), ages.older_than(MINUTE)), (5, 7));
     }
 
@@ -100,34 +84,24 @@ mod tests {
         let mut ages = Ages::default();
         // One record a minute; the record `n` has the age `(now - n)` minutes.
         for now in 1..=3 * WEEK / MINUTE {
-            ages.count(MINUTE, now, WEEK);
-            let old = ages.older_than(WEEK);
-            let exact = now.saturating_sub(WEEK / MINUTE);
-            assert!(old <= exact && old + WEEK / MINUTE / PRECISION + 2 >= exact, "{old} of {exact} at {now}");
-            assert!(ages.marks.len() as u64 <= PRECISION + 2, "{}", ages.marks.len());
+            ages.count(MINUTE, now);
+            for limit in [1, 60, WEEK / MINUTE] {
+                let (old, exact) = (ages.older_than(limit * MINUTE), now.saturating_sub(limit));
+                assert!(old <= exact && old + limit / PRECISION >= exact, "{old} of {exact} at {now}");
+            }
+            assert!(ages.marks.len() < 300, "{}", ages.marks.len());
         }
     }
 
     #[test]
-    fn a_longer_limit_keeps_the_records_that_are_younger() {
-        let mut ages = Ages::default();
-        ages.count(MINUTE, 1, 2 * MINUTE);
-        ages.count(MINUTE, 2, 2 * MINUTE);
-        ages.count(MINUTE, 3, WEEK);
-        assert_eq!((ages.older_than(WEEK), ages.older_than(2 * MINUTE)), (0, 1));
-    }
-
-    #[test]
     fn marks_that_no_log_can_have_are_refused() {
-        let decoded = |counted_ms, marks: &[(u64, u64)]| {
-            let mark = |&(counted_ms, next_offset): &(u64, u64)| Mark { counted_ms, next_offset };
-            let mut out = BytesMut::new();
-            Ages { counted_ms, marks: marks.iter().map(mark).collect() }.encode(&mut out);
-            Ages::decode(&mut &out[..])
+        let is_possible = |counted_ms, marks: &[(u64, u64)]| {
+            let mark = |&(counted_ms, next_index): &(u64, u64)| Mark { counted_ms, next_index };
+            Ages { counted_ms, marks: marks.iter().map(mark).collect() }.is_consistent()
         };
-        assert!(decoded(5, &[(1, 1), (5, 2)]).is_some());
-        assert!(decoded(4, &[(1, 1), (5, 2)]).is_none());
-        assert!(decoded(5, &[(2, 1), (1, 2)]).is_none());
-        assert!(decoded(5, &[(1, 2), (2, 2)]).is_none());
+        assert!(is_possible(5, &[(1, 1), (5, 2)]));
+        assert!(!is_possible(4, &[(1, 1), (5, 2)]));
+        assert!(!is_possible(5, &[(2, 1), (1, 2)]));
+        assert!(!is_possible(5, &[(1, 2), (2, 2)]));
     }
 }

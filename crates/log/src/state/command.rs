@@ -1,19 +1,38 @@
 //! Commands of an administrator or of the leader, which take effect as entries of the log.
 
+use crate::state::codec;
 use crate::state::entry::BadPayload;
 use crate::state::level::FeatureLevel;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use crate::state::partition::{PartitionId, TopicId};
+use crate::state::settings::TopicChange;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The payload of a command entry: `| tag u8 | fields |`. Numbers are u64, little endian; a flag is a u8.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new variant
+/// goes to the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Deletes the records before this offset.
-    Trim {
-        first_offset: u64,
+    CreateTopic {
+        name: String,
+        settings: TopicChange,
     },
-    Fence(Fence),
-    SetRetention(Retention),
+    SetTopic {
+        topic: TopicId,
+        change: TopicChange,
+    },
+    DeleteTopic {
+        topic: TopicId,
+    },
+    /// Deletes the records of each partition before its offset.
+    Trim(Vec<(PartitionId, u64)>),
+    /// Moves the end of a mirrored partition forward. This deletes its records, because offsets have no gaps.
+    ContinueAt {
+        partition: PartitionId,
+        offset: u64,
+    },
+    RegisterProducer {
+        id: u64,
+    },
     /// The leader's monotonic clock ran for this time since its last time count. See [`crate::Ages`].
     CountTime {
         /// The term in which this time began. In another term, the count is void: another leader may have counted the
@@ -33,116 +52,38 @@ pub enum Command {
     Next,
 }
 
-/// The fencing token of the log. The fold refuses batches with an older token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Fence {
-    pub token: u64,
-    /// The fold also refuses batches without a token.
-    pub required: bool,
-}
-
-/// Limits for the size and age of the log. If a whole segment exceeds a limit, the leader trims the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Retention {
-    /// Size of all stores together. 0 means no limit.
-    pub bytes_max: u64,
-    /// Time since the append, in milliseconds. 0 means no limit.
-    pub age_ms_max: u64,
-}
-
-impl Retention {
-    pub fn keeps_all(self) -> bool {
-        self == Retention::default()
-    }
-}
-
-const TRIM: u8 = 1;
-const FENCE: u8 = 2;
-const SET_RETENTION: u8 = 3;
-const COUNT_TIME: u8 = 4;
-const RAISE_LEVEL: u8 = 5;
-#[cfg(feature = "next_version")]
-const NEXT: u8 = 6;
-/// The last command that this version knows.
-const LAST: u8 = if cfg!(feature = "next_version") { 6 } else { RAISE_LEVEL };
+/// The number of commands that this version knows.
+const KNOWN: u8 = if cfg!(feature = "next_version") { 9 } else { 8 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
-    payload.first().copied().filter(|tag| !(TRIM..=LAST).contains(tag))
+    payload.first().copied().filter(|tag| *tag >= KNOWN)
 }
 
 impl Command {
     /// The level that a node must support to follow this command.
-    pub fn level(self) -> FeatureLevel {
+    pub fn level(&self) -> FeatureLevel {
         match self {
-            Command::RaiseLevel { level, .. } => level,
+            Command::RaiseLevel { level, .. } => *level,
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
             _ => FeatureLevel::FIRST,
         }
     }
 
-    pub fn encode(self) -> Bytes {
-        let mut out = BytesMut::with_capacity(17);
-        match self {
-            Command::Trim { first_offset } => {
-                out.put_u8(TRIM);
-                out.put_u64_le(first_offset);
-            }
-            Command::Fence(Fence { token, required }) => {
-                out.put_u8(FENCE);
-                out.put_u64_le(token);
-                out.put_u8(required.into());
-            }
-            Command::SetRetention(Retention { bytes_max, age_ms_max }) => {
-                out.put_u8(SET_RETENTION);
-                out.put_u64_le(bytes_max);
-                out.put_u64_le(age_ms_max);
-            }
-            Command::CountTime { term, ms } => {
-                out.put_u8(COUNT_TIME);
-                out.put_u64_le(term);
-                out.put_u64_le(ms);
-            }
-            Command::RaiseLevel { term, level: FeatureLevel(level) } => {
-                out.put_u8(RAISE_LEVEL);
-                out.put_u64_le(term);
-                out.put_u64_le(level.into());
-            }
-            #[cfg(feature = "next_version")]
-            Command::Next => out.put_u8(NEXT),
-        }
-        out.freeze()
+    /// Whether every producer can cause this command. Such a command needs memory and disk space as records do.
+    pub fn comes_from_producers(&self) -> bool {
+        matches!(self, Command::CreateTopic { .. } | Command::RegisterProducer { .. })
+    }
+
+    pub fn encode(&self) -> Bytes {
+        codec::encode(self).into()
     }
 
     /// # Errors
     /// If the bytes are not a valid command.
     pub fn decode(payload: &[u8]) -> Result<Command, BadPayload> {
-        let command = match payload.split_first() {
-            Some((&TRIM, mut fields)) if fields.len() == 8 => Some(Command::Trim { first_offset: fields.get_u64_le() }),
-            Some((&FENCE, mut fields)) if fields.len() == 9 && fields[8] <= 1 => {
-                let token = fields.get_u64_le();
-                Some(Command::Fence(Fence { token, required: fields.get_u8() == 1 }))
-            }
-            Some((&SET_RETENTION, mut fields)) if fields.len() == 16 => {
-                let bytes_max = fields.get_u64_le();
-                Some(Command::SetRetention(Retention { bytes_max, age_ms_max: fields.get_u64_le() }))
-            }
-            Some((&COUNT_TIME, mut fields)) if fields.len() == 16 => {
-                let term = fields.get_u64_le();
-                Some(Command::CountTime { term, ms: fields.get_u64_le() })
-            }
-            Some((&RAISE_LEVEL, mut fields)) if fields.len() == 16 => {
-                let term = fields.get_u64_le();
-                u32::try_from(fields.get_u64_le())
-                    .ok()
-                    .map(|level| Command::RaiseLevel { term, level: FeatureLevel(level) })
-            }
-            #[cfg(feature = "next_version")]
-            Some((&NEXT, [])) => Some(Command::Next),
-            _ => None,
-        };
-        command.ok_or(BadPayload { what: "command", length: payload.len() })
+        codec::decode(payload).ok_or(BadPayload { what: "command", length: payload.len() })
     }
 }
 
@@ -150,19 +91,24 @@ impl Command {
 mod tests {
     use super::*;
 
+    /// The bytes are part of the data format.
     #[test]
-    fn a_command_round_trips_and_no_prefix_of_it_does() {
-        for command in [
-            Command::Trim { first_offset: 7 },
-            Command::Fence(Fence { token: u64::MAX, required: true }),
-            Command::SetRetention(Retention { bytes_max: 1, age_ms_max: 2 }),
-            Command::CountTime { term: 3, ms: 4 },
-            Command::RaiseLevel { term: 3, level: FeatureLevel(u32::MAX) },
+    fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
+        let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
+        for (command, bytes) in [
+            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0][..]),
+            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0]),
+            (Command::DeleteTopic { topic: 9 }, &[2, 9]),
+            (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
+            (Command::ContinueAt { partition: 9, offset: 8 }, &[4, 9, 8]),
+            (Command::RegisterProducer { id: 9 }, &[5, 9]),
+            (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
+            (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),
         ] {
-            let bytes = command.encode();
-            assert_eq!(Command::decode(&bytes), Ok(command));
+            assert_eq!(command.encode(), bytes);
+            assert_eq!((Command::decode(bytes), unknown_tag(bytes)), (Ok(command), None));
             assert!((0..bytes.len()).all(|end| Command::decode(&bytes[..end]).is_err()));
-            assert!(Command::decode(&[&bytes[..], &[0]].concat()).is_err());
+            assert!(Command::decode(&[bytes, &[0]].concat()).is_err());
         }
     }
 }

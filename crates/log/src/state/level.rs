@@ -21,11 +21,11 @@ use std::fmt;
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster. Development versions with another format of records had level 1.
-    pub const FIRST: FeatureLevel = FeatureLevel(2);
+    /// The level of a new cluster. Development versions with other formats had the levels 1 and 2.
+    pub const FIRST: FeatureLevel = FeatureLevel(3);
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 3 } else { 2 });
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 4 } else { 3 });
 }
 
 impl Default for FeatureLevel {
@@ -58,7 +58,7 @@ pub fn needed_level(kind: Kind, payload: &[u8]) -> Result<FeatureLevel, Unreadab
         Kind::Blank | Kind::Membership => Ok(FeatureLevel::FIRST),
         Kind::Records => match unknown_flags(payload) {
             Some(value) => Err(Unreadable::Unknown { what: "condition flags", value }),
-            None => Ok(Append::inspect(payload)?.0.level()),
+            None => Ok(Append::inspect(payload)?.conditions.level()),
         },
         Kind::Command => match unknown_tag(payload) {
             Some(value) => Err(Unreadable::Unknown { what: "command", value }),
@@ -74,8 +74,8 @@ mod tests {
     #[test]
     fn what_a_later_version_added_is_named_and_damage_is_not_taken_for_it() {
         let said = |kind, payload: &[u8]| needed_level(kind, payload).unwrap_err().to_string();
-        // One option byte: the flags 64 and 1.
-        let flagged = [1, 0, 0, 0, 65, 0, 0, 0, 0];
+        // The flags 64 and 1.
+        let flagged = [65, 0, 0, 0, 0];
         assert_eq!(said(Kind::Records, &flagged), "this version does not know the condition flags 64");
         assert_eq!(said(Kind::Command, &[200, 1]), "this version does not know the command 200");
         assert_eq!(said(Kind::Command, &[1]), "a payload of 1 bytes is not a valid command");
@@ -87,7 +87,7 @@ mod tests {
         let level = FeatureLevel(7);
         let raise = Command::RaiseLevel { term: 1, level }.encode();
         assert_eq!(needed_level(Kind::Command, &raise), Ok(level));
-        let trim = Command::Trim { first_offset: 1 }.encode();
+        let trim = Command::Trim(vec![(0, 1)]).encode();
         assert_eq!(needed_level(Kind::Command, &trim), Ok(FeatureLevel::FIRST));
     }
 }

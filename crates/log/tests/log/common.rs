@@ -45,7 +45,7 @@ pub fn records(term: u64, index: u64, values: &[&str]) -> Entry {
 }
 
 pub fn trim(term: u64, index: u64, first_offset: u64) -> Entry {
-    entry(term, index, Kind::Command, Command::Trim { first_offset }.encode())
+    entry(term, index, Kind::Command, Command::Trim(vec![(0, first_offset)]).encode())
 }
 
 pub fn entry(term: u64, index: u64, kind: Kind, payload: Bytes) -> Entry {
@@ -63,10 +63,10 @@ pub fn append(opened: &mut Opened, values: &[&str]) {
 
 /// The values of all records, in order.
 pub fn values(opened: &Opened) -> Vec<String> {
-    let from = opened.reader.first_offset_kept();
+    let (from, end) = (opened.reader.first_offset_kept(0), opened.writer.state().default_partition().next_offset);
     let mut out = Vec::new();
     loop {
-        let read = opened.reader.values(from + out.len() as u64, u64::MAX, 3, 64).unwrap();
+        let read = opened.reader.values(0, from + out.len() as u64, end, 3, 64).unwrap();
         if read.is_empty() {
             return out;
         }

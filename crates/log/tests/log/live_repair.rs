@@ -221,10 +221,10 @@ fn a_segment_that_was_purged_meanwhile_is_not_put_back() {
 fn a_reader_of_the_old_files_is_not_disturbed() {
     let mut log = in_use();
     damage(&log, "value 1");
-    assert!(log.opened.reader.values(1, 2, 1, 100).is_err());
+    assert!(log.opened.reader.values(0, 1, 2, 1, 100).is_err());
     let reader = log.opened.reader.clone();
     log.repair(1, &peer()).unwrap();
-    assert_eq!(&reader.values(1, 2, 1, 100).unwrap()[0].bytes[..], b"value 1");
+    assert_eq!(&reader.values(0, 1, 2, 1, 100).unwrap()[0].bytes[..], b"value 1");
 }
 
 #[test]

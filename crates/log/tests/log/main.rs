@@ -3,6 +3,7 @@
 mod common;
 mod live_repair;
 mod model;
+mod partitions;
 mod recovery;
 mod repair;
 mod repair_bounds;

@@ -3,10 +3,10 @@
 //!
 //! `PROPTEST_CASES` sets the number of random histories.
 
-use crate::common::{dir, entry, reopen, trim};
+use crate::common::{dir, entry, reopen};
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{Append, Checkpoint, Config, Entry, Kind, Opened, PurgedFiles, verify};
+use seedlog_log::{Append, Checkpoint, Command, Config, Entry, Kind, Opened, PurgedFiles, TopicChange, verify};
 use seedlog_runtime::disk::SimDisk;
 
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ fn op() -> impl Strategy<Value = Op> {
         2 => Just(Op::Sync),
         2 => (0..12u8).prop_map(|back| Op::Truncate { back }),
         2 => (0..6u8).prop_map(|behind| Op::Commit { behind }),
-        1 => (0..20u8).prop_map(|behind| Op::Trim { behind }),
+        1 => (0..8u8).prop_map(|behind| Op::Trim { behind }),
         1 => Just(Op::Seal),
         1 => Just(Op::Reopen),
         1 => Just(Op::Kill),
@@ -194,8 +194,10 @@ impl World {
                 if self.disk.is_down() {
                     return (self.model.synced, before);
                 }
-                let next_offset = self.fold(before).state.next_offset;
-                let command = trim(self.model.term, before as u64, next_offset.saturating_sub(u64::from(*behind)));
+                let topics = self.fold(before).state.topics;
+                let points = topics.partitions().map(|it| (it.id, it.next_offset.saturating_sub(u64::from(*behind))));
+                let command =
+                    entry(self.model.term, before as u64, Kind::Command, Command::Trim(points.collect()).encode());
                 self.model.entries.push(command.clone());
                 let longest = self.model.entries.len();
                 let written = self.log().writer.write(&[command]).is_ok();
@@ -208,9 +210,11 @@ impl World {
                 let committed = longest as u64 - 1;
                 self.model.committed = Some(committed);
                 self.log().writer.set_committed(committed);
-                let first_offset = self.fold(longest).state.first_offset;
-                if let Some(checkpoint) = self.log().reader.checkpoint_for_trim(first_offset, committed).unwrap() {
-                    assert!(checkpoint.state.next_offset <= first_offset);
+                let topics = self.fold(longest).state.topics;
+                if let Some(checkpoint) = self.log().reader.checkpoint_for_trim(&topics, committed).unwrap() {
+                    for before in checkpoint.state.topics.partitions() {
+                        assert!(before.next_offset <= topics.partition(before.id).unwrap().first_offset);
+                    }
                     self.model.purgeable = self.model.purgeable.max(checkpoint.next_index());
                     let last = checkpoint.last.unwrap();
                     let purged = self.log().writer.purge(last.index).and_then(PurgedFiles::remove).is_ok();
@@ -256,6 +260,16 @@ impl World {
     }
 
     fn entry(&self, index: u64, sizes: &[u16]) -> Entry {
+        // The fold refuses the batches for the partitions 1 and 2 until one of these entries creates them.
+        if index % 16 == 3 {
+            let settings = TopicChange { partitions: Some(2), ..TopicChange::default() };
+            return entry(
+                self.model.term,
+                index,
+                Kind::Command,
+                Command::CreateTopic { name: "t".into(), settings }.encode(),
+            );
+        }
         let kind = if sizes.is_empty() { Kind::Blank } else { Kind::Records };
         let fill = |nth: usize, size: u16| {
             let mut bytes = format!("{}.{index}.{nth}:", self.model.term).into_bytes();
@@ -263,7 +277,11 @@ impl World {
             Bytes::from(bytes)
         };
         let records: Vec<_> = sizes.iter().enumerate().map(|(nth, size)| fill(nth, *size)).collect();
-        let payload = if sizes.is_empty() { Bytes::new() } else { Append::from(records).encode() };
+        let payload = if sizes.is_empty() {
+            Bytes::new()
+        } else {
+            Append { partition: u32::from(sizes[0] % 3), ..records.into() }.encode()
+        };
         // The leader's clock can be wrong: here it goes back every few entries.
         Entry { time_ms: 1_000 + index * 7 - index % 5 * 20, ..entry(self.model.term, index, kind, payload) }
     }
@@ -304,28 +322,30 @@ impl World {
         let read = opened.reader.entries(first, u64::MAX, usize::MAX).unwrap();
         assert_eq!(read.len(), self.model.entries.len() - first as usize);
         let mut before = self.fold(first as usize);
-        let mut records = Vec::new();
+        let mut records = [const { Vec::new() }; 3];
         for (read, entry) in read.iter().zip(&self.model.entries[first as usize..]) {
-            let offset = before.state.next_offset;
+            let placement = before.state.decide(entry).unwrap().placement;
             before.apply(entry).unwrap();
             assert_eq!((read.id, read.kind, &read.payload), (entry.id, entry.kind, &entry.payload));
             assert_eq!(read.time_ms, before.state.time_ms);
-            if entry.kind == Kind::Records {
+            if placement.count > 0 {
                 let written = Append::decode(&entry.payload).unwrap().batch.records(0).unwrap();
-                records.extend(
-                    (offset..).zip(written.from(0).map(|it| written.bytes().slice_ref(it.unwrap().value.unwrap()))),
+                records[placement.partition as usize].extend(
+                    (placement.first_offset..)
+                        .zip(written.from(0).map(|it| written.bytes().slice_ref(it.unwrap().value.unwrap()))),
                 );
             }
         }
         assert_eq!(before, fold);
-        for at in 0..records.len() {
-            let (offset, bytes) = &records[at];
-            let found = opened.reader.values(*offset, u64::MAX, 2, usize::MAX).unwrap();
-            assert_eq!((found[0].offset, &found[0].bytes), (*offset, bytes));
-            assert_eq!(found.len(), 2.min(records.len() - at));
+        for (partition, records) in fold.state.topics.partitions().zip(records) {
+            for (at, (offset, _)) in records.iter().enumerate() {
+                let count = if at == 0 { records.len() } else { 2.min(records.len() - at) };
+                let found =
+                    opened.reader.values(partition.id, *offset, partition.next_offset, count, usize::MAX).unwrap();
+                let found: Vec<_> = found.into_iter().map(|it| (it.offset, it.bytes)).collect();
+                assert_eq!(found, records[at..at + count]);
+            }
         }
-        let past = opened.reader.values(fold.state.next_offset, u64::MAX, 1, 1).unwrap();
-        assert!(past.is_empty());
     }
 }
 

@@ -88,7 +88,7 @@ fn a_flipped_byte_anywhere_before_the_last_batch_is_refused_and_named() {
         disk.corrupt(&store, position, 0x20);
         let before = disk.cached_bytes(&store);
         let Err(OpenError::Damaged(damage)) = reopen(&disk, &tiny()) else { panic!("{value} flipped and not refused") };
-        assert_eq!((damage.file.as_path(), damage.first_offset), (store.as_path(), offset as u64));
+        assert_eq!((damage.file.as_path(), damage.first_index), (store.as_path(), offset as u64));
         assert!(damage.position <= position && position < damage.position + 160, "{damage}");
         assert_eq!(disk.cached_bytes(&store), before, "a refused start changed the file");
         assert!(!verify(&disk, &dir()).unwrap().is_sound());
@@ -166,9 +166,9 @@ fn damage_in_a_segment_that_was_not_checked_at_start_is_never_served() {
     let store = stores(&disk).remove(0);
     disk.corrupt(&store, position_of(&disk, &store, "first"), 1);
     let opened = reopen(&disk, &Config { start_check_bytes_max: 0, ..tiny() }).unwrap();
-    let Err(ReadError::Damaged(damage)) = opened.reader.values(0, 1, 1, 100) else { panic!("served") };
-    assert_eq!((damage.file, damage.first_offset), (store, 0));
-    assert_eq!(opened.reader.values(8, 9, 1, 100).unwrap()[0].bytes, "i");
+    let Err(ReadError::Damaged(damage)) = opened.reader.values(0, 0, 1, 1, 100) else { panic!("served") };
+    assert_eq!((damage.file, damage.first_index), (store, 0));
+    assert_eq!(opened.reader.values(0, 8, 9, 1, 100).unwrap()[0].bytes, "i");
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn purged_log() -> (SimDisk, Opened, EntryId) {
     opened.writer.sync().unwrap();
     opened.writer.set_committed(10);
     append(&mut opened, &["k"]);
-    let checkpoint = opened.reader.checkpoint_for_trim(7, 10).unwrap().unwrap();
+    let checkpoint = opened.reader.checkpoint_for_trim(&opened.writer.state().topics, 10).unwrap().unwrap();
     let last = checkpoint.last.unwrap();
     opened.writer.purge(last.index).unwrap().remove().unwrap();
     (disk, opened, last)
@@ -386,7 +386,7 @@ fn a_salted_store_is_not_fooled_by_records_that_look_like_batches() {
 fn an_installed_checkpoint_replaces_the_log_and_survives_a_crash_anywhere_in_it() {
     let checkpoint = seedlog_log::Checkpoint {
         last: Some(EntryId { term: 5, index: 90 }),
-        state: seedlog_log::State { next_offset: 80, first_offset: 70, time_ms: 1, ..Default::default() },
+        state: seedlog_log::State { appended_records: 80, time_ms: 1, ..Default::default() },
         ..Default::default()
     };
     for ops in 0..60 {

@@ -105,12 +105,21 @@ pub fn remove(disk: &SimDisk, path: &Path) {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_repaired() {
+fn a_flipped_bit_at_an_even_position_is_repaired() {
+    flip_each_tenth_byte_from(0);
+}
+
+#[test]
+fn a_flipped_bit_at_an_odd_position_is_repaired() {
+    flip_each_tenth_byte_from(5);
+}
+
+fn flip_each_tenth_byte_from(first: u64) {
     let (mut repaired, mut unknown) = (0, 0);
     let peer = peer();
     for file in segment_files(&log()) {
         let length = log().cached_bytes(&file).unwrap().len() as u64;
-        for position in (0..length).step_by(5) {
+        for position in (first..length).step_by(10) {
             let disk = log();
             disk.corrupt(&file, position, 0x10);
             match repair_fully(&disk, &peer) {
@@ -124,7 +133,7 @@ fn a_flipped_bit_anywhere_is_repaired() {
             repaired += 1;
         }
     }
-    assert!(repaired > 500 && unknown > 0, "{repaired} repaired");
+    assert!(repaired > 250 && unknown > 0, "{repaired} repaired");
 }
 
 #[test]

@@ -5,11 +5,7 @@
 
 use crate::common::{append, entry, tiny, values};
 use crate::test_disk::TestDisk;
-use bytes::Bytes;
-use seedlog_log::{
-    Append, Conditions, Config, Examined, Kind, Opened, ProducerSequence, ReadError, Scrub, Scrubbed, SegmentRepairer,
-    open,
-};
+use seedlog_log::{Command, Config, Examined, Kind, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -112,8 +108,10 @@ fn a_state_that_is_damaged_in_use_is_computed_from_the_segment_before() {
     }
     // The trim needs the state before the repair does.
     let first_index = first_index(&states[4]);
-    let chosen = log.opened.reader.checkpoint_for_trim(first_index, 60).unwrap().unwrap();
-    assert_eq!((chosen.next_index(), chosen.state.next_offset), (first_index, first_index));
+    let mut trimmed = log.opened.writer.state().clone();
+    trimmed.apply(&crate::common::trim(1, 60, first_index)).unwrap();
+    let chosen = log.opened.reader.checkpoint_for_trim(&trimmed.topics, 60).unwrap().unwrap();
+    assert_eq!((chosen.next_index(), chosen.state.appended_records), (first_index, first_index));
 
     let repairer = log.repairer(&config);
     let mut scrub = Scrub::new(repairer.clone());
@@ -144,12 +142,12 @@ fn a_segment_whose_files_are_gone_before_a_read_opens_them_is_trimmed_and_not_da
         let first = root.path().join(format!("{:020}.{extension}", 0));
         *disk.before_open.lock().unwrap() = Some((first, Box::new(purge)));
         // The read finds the segment in the log, and the purge comes before it opens the file.
-        let read = reader.values(2, 60, 1, 100);
+        let read = reader.values(0, 2, 60, 1, 100);
         assert!(disk.before_open.lock().unwrap().is_none());
         if extension == "store" {
             assert!(matches!(read, Err(ReadError::Trimmed { offset: 2, .. })), "{read:?}");
         }
-        assert!(matches!(reader.values(2, 60, 1, 100), Err(ReadError::Trimmed { offset: 2, .. })));
+        assert!(matches!(reader.values(0, 2, 60, 1, 100), Err(ReadError::Trimmed { offset: 2, .. })));
         assert!(matches!(reader.entries(2, 3, 100), Err(ReadError::Purged { index: 2, .. })));
     }
 }
@@ -230,12 +228,9 @@ fn kept_by_a_log_of(segments: usize) -> isize {
     let (root, disk) = (tempfile::tempdir().unwrap(), Arc::<TestDisk>::default());
     let mut opened = reopen(&disk, root.path(), &config);
     for index in 0..segments as u64 {
-        // Many producers make the states large.
-        let id = Bytes::from(format!("producer {:0100}", index % 200));
-        let producer = ProducerSequence { id, sequence: index, gap_allowed: true, ..Default::default() };
-        let conditions = Conditions { producer: Some(producer), ..Conditions::default() };
-        let batch = Append { conditions, ..vec![Bytes::from_static(b"record")].into() };
-        opened.writer.write(&[entry(1, index, Kind::Records, batch.encode())]).unwrap();
+        // Many topics make the states large.
+        let command = Command::CreateTopic { name: format!("{:0100}", index % 100), settings: Default::default() };
+        opened.writer.write(&[entry(1, index, Kind::Command, command.encode())]).unwrap();
         opened.writer.sync().unwrap();
         opened.writer.set_committed(index);
     }

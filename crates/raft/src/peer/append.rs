@@ -85,7 +85,7 @@ fn accept(
                         Status::from(malformed)
                     });
                     let request = request.and_then(|request| match node.check_entries(&request.entries) {
-                        Ok(()) => Ok(request),
+                        Ok(()) => super::history::check(&node, &request).map(|()| request),
                         Err(reason) => {
                             tracing::error!(leader = node.name_of(leader), "refused entries of the leader: {reason}");
                             Err(Status::failed_precondition(reason))
@@ -144,15 +144,15 @@ async fn reserve_space(
         return Ok(None);
     }
     let all = (bytes + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
-    let reserved = match entries.iter().any(has_records) {
+    let reserved = match entries.iter().any(needs_space) {
         true => node.disk_space().reserve_replicated(all, use_reserve).await,
         false => node.disk_space().reserve_small(all).await,
     };
     reserved.map(Some)
 }
 
-fn has_records(entry: &RaftEntry) -> bool {
-    matches!(&entry.payload, Payload::Normal(proposal) if !proposal.command)
+fn needs_space(entry: &RaftEntry) -> bool {
+    matches!(&entry.payload, Payload::Normal(proposal) if !crate::types::may_use_reserve(proposal.command, &proposal.payload))
 }
 
 fn bytes_of(entry: &RaftEntry) -> usize {

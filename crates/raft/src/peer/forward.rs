@@ -262,7 +262,7 @@ mod tests {
     fn the_logs_decision_arrives_unchanged() {
         let refused = Outcome::Refused(Refusal::ExpectedOffset { expected: 3, next: u64::MAX });
         for outcome in [Outcome::Appended { first_offset: u64::MAX, count: 2 }, refused, Outcome::Nothing] {
-            let answer = answer_of(7, Ok((4, outcome)));
+            let answer = answer_of(7, Ok((4, outcome.clone())));
             assert_eq!(answer.id, 7);
             assert_eq!(from_answer(answer.result), Ok((4, outcome)));
         }

@@ -22,6 +22,7 @@ mod clocks;
 pub mod contact;
 mod entries;
 mod forward;
+mod history;
 mod network;
 mod serve_forward;
 mod service;

@@ -6,7 +6,7 @@
 use crate::node::Node;
 use crate::stop::StopReason;
 use seedlog_log::{Scrub, Scrubbed};
-use seedlog_runtime::{blocking, clock, select};
+use seedlog_runtime::{clock, select};
 use std::time::Duration;
 
 /// How many bytes one step reads.
@@ -65,11 +65,12 @@ async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
         return Err(reason);
     }
     let mut taken = std::mem::replace(scrub, Scrub::new(node.repairer().clone()));
-    let (back, scrubbed) = blocking(move || {
-        let scrubbed = taken.step(STEP_BYTES);
-        (taken, scrubbed)
-    })
-    .await;
+    let (back, scrubbed) = node
+        .read_disk(move || {
+            let scrubbed = taken.step(STEP_BYTES);
+            (taken, scrubbed)
+        })
+        .await;
     *scrub = back;
     node.monitor().repair_counters().scrubbed(&scrubbed);
     Ok(scrubbed)

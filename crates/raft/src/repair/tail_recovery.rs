@@ -165,7 +165,7 @@ async fn recovered(node: &Node) -> Result<(), String> {
         return Err("there is no leader".to_owned());
     }
     // This command trims nothing.
-    let proposed = node.submit_command(Command::Trim { first_offset: 0 }).await;
+    let proposed = node.submit_command(Command::Trim(Vec::new())).await;
     proposed.map_err(|error| error.to_string())?;
     let applied = node.linearize().await.map_err(|error| error.to_string())?;
     node.durable(applied.last).await.map_err(|error| error.to_string())

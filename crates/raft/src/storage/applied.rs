@@ -1,25 +1,19 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
-use seedlog_log::{Checkpoint, EntryId, FeatureLevel, Fence, Retention};
+use seedlog_log::{Checkpoint, EntryId, FeatureLevel, PartitionId};
 use seedlog_runtime::watch;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
+/// The small fields of [`seedlog_log::State`], which explains them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Applied {
     pub last: Option<EntryId>,
-    /// The first readable offset.
-    pub first_offset: u64,
-    /// The offset after the last readable record.
-    pub next_offset: u64,
-    /// Append time of the last entry, milliseconds since 1970.
     pub time_ms: u64,
     pub level: FeatureLevel,
-    pub fence: Fence,
-    pub retention: Retention,
-    /// The records before this offset have reached the age limit.
-    pub aged_offset: u64,
-    /// How many producers the log remembers.
-    pub producers: usize,
+    pub kept_records: u64,
+    pub appended_records: u64,
+    pub deleted_end: u64,
 }
 
 impl From<&Checkpoint> for Applied {
@@ -27,14 +21,11 @@ impl From<&Checkpoint> for Applied {
         let state = &checkpoint.state;
         Applied {
             last: checkpoint.last,
-            first_offset: state.first_offset,
-            next_offset: state.next_offset,
             time_ms: state.time_ms,
             level: state.level,
-            fence: state.fence,
-            retention: state.retention,
-            aged_offset: state.aged_offset(),
-            producers: state.producers.len(),
+            kept_records: state.topics.kept_records(),
+            appended_records: state.appended_records,
+            deleted_end: state.deleted_end,
         }
     }
 }
@@ -43,15 +34,30 @@ impl From<&Checkpoint> for Applied {
 #[derive(Clone)]
 pub struct Progress {
     sender: Arc<watch::Sender<Applied>>,
+    /// A channel for each partition with waiting readers. The end of a channel wakes them.
+    waiting: Arc<Mutex<BTreeMap<PartitionId, watch::Sender<()>>>>,
 }
 
 impl Progress {
     pub fn new(applied: Applied) -> Progress {
-        Progress { sender: Arc::new(watch::channel(applied).0) }
+        Progress { sender: Arc::new(watch::channel(applied).0), waiting: Arc::default() }
     }
 
-    pub fn publish(&self, applied: Applied) {
+    /// Wakes the readers of the partitions that have `grown`. After a trim or a deletion, wakes all readers.
+    pub fn publish(&self, applied: Applied, grown: impl IntoIterator<Item = PartitionId>) {
+        let has_deleted = self.now().deleted_end != applied.deleted_end;
         self.sender.send(applied);
+        let mut waiting = self.waiting.lock().expect("no holder panics");
+        grown.into_iter().for_each(|partition| drop(waiting.remove(&partition)));
+        if has_deleted {
+            waiting.clear();
+        }
+    }
+
+    /// The channel closes when the partition may have changed after this call.
+    pub fn watch_partition(&self, partition: PartitionId) -> watch::Receiver<()> {
+        let mut waiting = self.waiting.lock().expect("no holder panics");
+        waiting.entry(partition).or_insert_with(|| watch::channel(()).0).subscribe()
     }
 
     pub fn now(&self) -> Applied {

@@ -14,7 +14,7 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use seedlog_log::{Checkpoint, Entry, ReadError, Reader};
-use seedlog_runtime::{blocking, buggify, clock};
+use seedlog_runtime::{buggify, clock};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -76,22 +76,22 @@ impl LogStore {
         }
     }
 
-    /// The newest checkpoint on the disk that is before the trim point and covers only applied, durable entries. A
+    /// The newest checkpoint on the disk that is before all trim points and covers only applied, durable entries. A
     /// checkpoint after them could contain entries that were never committed and that a pending truncation removes.
     ///
     /// # Errors
     /// If the checkpoint is damaged, and so are the entries from which it is computed, and no peer has them.
     pub async fn checkpoint_for_trim(
         &self,
-        first_offset: u64,
+        topics: &Arc<seedlog_log::Topics>,
         applied_index: u64,
     ) -> Result<Option<Checkpoint>, String> {
         let Some(durable) = self.recent().durable_end().checked_sub(1) else { return Ok(None) };
         let last = applied_index.min(durable);
         let mut repairs = 0;
         loop {
-            let reader = self.reader.clone();
-            match blocking(move || reader.checkpoint_for_trim(first_offset, last)).await {
+            let (reader, topics) = (self.reader.clone(), topics.clone());
+            match self.shared.read(move || reader.checkpoint_for_trim(&topics, last)).await {
                 Ok(chosen) => return Ok(chosen),
                 Err(error) => self.wait_for_repair(&error, &mut repairs).await?,
             }
@@ -147,7 +147,7 @@ impl LogStore {
             }
             let reader = self.reader.clone();
             let wanted = disk.clone();
-            let read = blocking(move || reader.entries(wanted.start, wanted.end, bytes_max)).await;
+            let read = self.shared.read(move || reader.entries(wanted.start, wanted.end, bytes_max)).await;
             if self.shared.recent().epoch() != epoch {
                 // After a truncation, these entries may not belong to the log any more.
                 continue;

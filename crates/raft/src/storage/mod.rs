@@ -12,6 +12,7 @@
 pub mod applied;
 pub mod disk_space;
 pub mod log_store;
+pub mod purge;
 pub mod recent_entries;
 mod removal;
 pub mod reserved;

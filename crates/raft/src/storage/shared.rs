@@ -7,7 +7,7 @@ use crate::measures::Measures;
 use crate::types::{LogId, Vote};
 use seedlog_log::Checkpoint;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::watch;
+use seedlog_runtime::{blocking, watch};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ pub struct SharedLog {
     pub(super) first_on_disk: watch::Sender<u64>,
     /// When the writer began its current disk operation. `None` between two operations.
     disk_operation: Mutex<Option<Instant>>,
+    /// When each read began that a thread runs now.
+    reads: Mutex<Vec<Instant>>,
     pub journal: Journal,
     pub measures: Measures,
 }
@@ -50,6 +52,7 @@ impl SharedLog {
             vote: Mutex::new(vote),
             committed: Mutex::new(committed),
             disk_operation: Mutex::new(None),
+            reads: Mutex::default(),
             journal: Journal::default(),
             measures: Measures::default(),
         }
@@ -72,6 +75,28 @@ impl SharedLog {
     /// Whether the writer waits for the disk, and has done so for longer than `longest`.
     pub fn is_disk_stalled(&self, longest: Duration) -> bool {
         self.disk_operation.lock().expect("no holder panics").is_some_and(|since| since.elapsed() > longest)
+    }
+
+    /// Runs a read of the disk on a blocking thread. [`SharedLog::is_read_stalled`] notices if it does not end.
+    pub async fn read<T: Send + 'static>(self: &Arc<SharedLog>, read: impl FnOnce() -> T + Send + 'static) -> T {
+        let (shared, began) = (self.clone(), clock::now());
+        self.reads().push(began);
+        blocking(move || {
+            let (result, mut reads) = (read(), shared.reads());
+            if let Some(at) = reads.iter().position(|other| *other == began) {
+                reads.remove(at);
+            }
+            result
+        })
+        .await
+    }
+
+    pub fn is_read_stalled(&self, longest: Duration) -> bool {
+        self.reads().first().is_some_and(|began| began.elapsed() > longest)
+    }
+
+    fn reads(&self) -> MutexGuard<'_, Vec<Instant>> {
+        self.reads.lock().expect("no holder panics")
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.

@@ -11,7 +11,7 @@ use crate::types::{self, LogId, Response, Snapshot, SnapshotMeta, StoredMembersh
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
-use seedlog_log::Checkpoint;
+use seedlog_log::{BadPayload, Checkpoint, Entry, Outcome, PartitionId};
 use seedlog_runtime::clock::{self, Instant};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -25,6 +25,8 @@ pub struct StateMachine {
     state: SharedState,
     progress: Progress,
     store: LogStore,
+    /// The partitions that got records since the progress was published.
+    grown: Vec<PartitionId>,
     current: CurrentSnapshot,
 }
 
@@ -54,9 +56,15 @@ impl StateMachine {
     /// log.
     pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: Progress) -> StateMachine {
         let start = Some(start).filter(|start| start.last.is_some());
-        progress.publish(Applied::from(&applied));
+        progress.publish(Applied::from(&applied), []);
         let state = Arc::new(Mutex::new(applied));
-        StateMachine { state, progress, store, current: CurrentSnapshot { checkpoint: Arc::new(Mutex::new(start)) } }
+        StateMachine {
+            state,
+            progress,
+            store,
+            grown: Vec::new(),
+            current: CurrentSnapshot { checkpoint: Arc::new(Mutex::new(start)) },
+        }
     }
 
     pub fn shared_state(&self) -> SharedState {
@@ -71,12 +79,19 @@ impl StateMachine {
         self.state.lock().expect("no holder panics")
     }
 
+    fn fold(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
+        let mut applied = self.state.lock().expect("no holder panics");
+        let step = applied.state.decide(entry)?;
+        self.grown.push(step.placement.partition);
+        Ok(applied.apply_step(entry, step))
+    }
+
     /// Publishes the progress first, so that a caller with an answer can read its records. `began`: when the state
     /// machine got the entries.
-    fn answer(&self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Response)>, began: Instant) {
+    fn answer(&mut self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Response)>, began: Instant) {
         let applied = Applied::from(&*self.state());
         self.store.shared().journal.note(applied.last, [(Action::Apply, began, clock::now())]);
-        self.progress.publish(applied);
+        self.progress.publish(applied, self.grown.drain(..));
         for (responder, response) in answers.drain(..) {
             responder.send(response);
         }
@@ -103,7 +118,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let entry = types::to_log(&entry);
-            let folded = self.state().apply(&entry);
+            let folded = self.fold(&entry);
             let outcome = folded.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
             last = Some(entry.id.index);
             if let Some(responder) = responder {
@@ -132,8 +147,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
         self.store.install(snapshot.clone()).await?;
         self.current.advance(snapshot.clone());
-        self.progress.publish(Applied::from(&snapshot));
-        *self.state() = snapshot;
+        *self.state() = snapshot.clone();
+        self.progress.publish(Applied::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
         Ok(())
     }
 

@@ -63,14 +63,16 @@ impl Machine {
     async fn produce(&self, text: &str) -> u64 {
         let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { node.partition().produce(vec![record]).await.unwrap().first_offset }).await.unwrap()
+        host.spawn(async move { node.default_partition().produce(vec![record]).await.unwrap().first_offset })
+            .await
+            .unwrap()
     }
 
     /// As [`Machine::produce`], but returns the error.
     async fn try_produce(&self, text: &str) -> Result<u64, ProduceError> {
         let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { Ok(node.partition().produce(vec![record]).await?.first_offset) }).await.unwrap()
+        host.spawn(async move { Ok(node.default_partition().produce(vec![record]).await?.first_offset) }).await.unwrap()
     }
 
     /// Another program fills the disk and leaves half of the reserve.
@@ -81,9 +83,11 @@ impl Machine {
     async fn read(&self, offset: u64) -> Bytes {
         let node = self.node().await;
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { values(&node.partition().read(offset, 1, 1).await.unwrap(), offset)[0].bytes.clone() })
-            .await
-            .unwrap()
+        host.spawn(async move {
+            values(&node.default_partition().read(offset, 1, 1).await.unwrap(), offset)[0].bytes.clone()
+        })
+        .await
+        .unwrap()
     }
 }
 
@@ -173,9 +177,9 @@ async fn a_leader_that_is_cut_off_answers_no_miss_and_takes_no_record() {
     let host = Handle::current().get_node(machines[cut].id).unwrap();
     let node = machines[cut].node().await;
     let alone = host.spawn(async move {
-        let produced = node.partition().produce(vec![Bytes::from_static(b"alone")]).await;
+        let produced = node.default_partition().produce(vec![Bytes::from_static(b"alone")]).await;
         assert!(produced.is_err(), "{produced:?}");
-        let missed = node.partition().read(1, 1, 1).await;
+        let missed = node.default_partition().read(1, 1, 1).await;
         assert!(!matches!(missed, Err(seedlog_raft::ReadError::OutOfRange { .. })), "{missed:?}");
     });
     assert_eq!(machines[(cut + 1) % 3].produce("record 1").await, 1);
@@ -200,10 +204,10 @@ async fn a_follower_behind_the_trim_point_gets_the_fold_and_then_the_rest() {
     }
     let node = machines[here].node().await;
     let host = Handle::current().get_node(machines[here].id).unwrap();
-    assert_eq!(host.spawn(async move { node.partition().trim(250).await.unwrap() }).await.unwrap(), 250);
+    assert_eq!(host.spawn(async move { node.default_partition().trim(250).await.unwrap() }).await.unwrap(), 250);
     Handle::current().restart(machines[away].id);
     assert_eq!(machines[away].read(299).await, "record 299");
-    assert_eq!(machines[away].node().await.partition().range(), (250, 300));
+    assert_eq!(machines[away].node().await.default_partition().range(), (250, 300));
 }
 
 #[tokio::test]

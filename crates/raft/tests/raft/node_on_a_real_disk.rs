@@ -31,14 +31,14 @@ fn record(number: u64) -> Bytes {
 
 async fn produce(node: &Node, numbers: std::ops::Range<u64>) {
     for number in numbers {
-        assert_eq!(node.partition().produce(vec![record(number)]).await.unwrap().first_offset, number);
+        assert_eq!(node.default_partition().produce(vec![record(number)]).await.unwrap().first_offset, number);
     }
 }
 
 async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
     let mut at = offsets.start;
     while at < offsets.end {
-        for read in seedlog_log::values(&node.partition().read(at, 7, 1 << 20).await.unwrap(), at) {
+        for read in seedlog_log::values(&node.default_partition().read(at, 7, 1 << 20).await.unwrap(), at) {
             assert_eq!((read.offset, read.bytes), (at, record(at)));
             at += 1;
         }
@@ -59,32 +59,32 @@ async fn produced_records_are_read_also_after_restarts_and_a_trim() {
     node.shutdown().await;
 
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.partition().range(), (0, 100));
+    assert_eq!(node.default_partition().range(), (0, 100));
     assert_holds(&node, 0..100).await;
     produce(&node, 100..120).await;
     let before = files(dir.path());
-    assert_eq!(node.partition().trim(60).await.unwrap(), 60);
+    assert_eq!(node.default_partition().trim(60).await.unwrap(), 60);
     assert!(files(dir.path()) < before, "{before} files before the trim and no fewer after it");
-    assert_eq!(node.partition().range(), (60, 120));
+    assert_eq!(node.default_partition().range(), (60, 120));
     assert!(matches!(
-        node.partition().read(59, 1, 1).await,
+        node.default_partition().read(59, 1, 1).await,
         Err(ReadError::OutOfRange { asked: 59, first: 60, next: 120 })
     ));
     assert_holds(&node, 60..120).await;
     node.shutdown().await;
 
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.partition().range(), (60, 120));
+    assert_eq!(node.default_partition().range(), (60, 120));
     assert_holds(&node, 60..120).await;
     produce(&node, 120..125).await;
     // A trim to the end of the log, and a second one that changes nothing.
-    assert_eq!(node.partition().trim(u64::MAX).await.unwrap(), 125);
-    assert_eq!(node.partition().trim(10).await.unwrap(), 125);
+    assert_eq!(node.default_partition().trim(u64::MAX).await.unwrap(), 125);
+    assert_eq!(node.default_partition().trim(10).await.unwrap(), 125);
     produce(&node, 125..130).await;
     assert_holds(&node, 125..130).await;
     node.shutdown().await;
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.partition().range(), (125, 130));
+    assert_eq!(node.default_partition().range(), (125, 130));
     node.shutdown().await;
 }
 
@@ -113,7 +113,7 @@ async fn a_node_acknowledges_nothing_after_its_directory_was_removed() {
     let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
     produce(&node, 0..5).await;
     dir.close().unwrap();
-    node.partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
+    node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
     let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
     assert!(reason.starts_with("cannot find the directory "), "{reason}");
     node.shutdown().await;
@@ -127,9 +127,9 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
     let calls: Vec<_> = (0..CALLS)
         .map(|number| {
             let node = node.clone();
-            tokio::spawn(
-                async move { (number, node.partition().produce(vec![record(number), record(number + 1)]).await) },
-            )
+            tokio::spawn(async move {
+                (number, node.default_partition().produce(vec![record(number), record(number + 1)]).await)
+            })
         })
         .collect();
     let mut offsets = Vec::new();
@@ -138,7 +138,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         let produced = produced.unwrap();
         assert_eq!(produced.count, 2);
         let read = seedlog_log::values(
-            &node.partition().read(produced.first_offset, 2, usize::MAX).await.unwrap(),
+            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap(),
             produced.first_offset,
         );
         assert_eq!(read.iter().map(|r| r.bytes.clone()).collect::<Vec<_>>(), [record(number), record(number + 1)]);
@@ -168,7 +168,7 @@ fn refused_changes_of_the_membership_do_not_hang_the_node() {
             };
             let changes = [(); 3].map(|()| tokio::spawn(change(node.clone())));
             while changes.iter().any(|change| !change.is_finished()) {
-                node.partition().produce(vec![record(0)]).await.unwrap();
+                node.default_partition().produce(vec![record(0)]).await.unwrap();
             }
             for change in changes {
                 change.await.unwrap();
@@ -186,9 +186,9 @@ async fn a_cancelled_call_disturbs_no_other() {
     let node = start(dir.path(), config()).await;
     for number in 0..20 {
         // The record is proposed, and the caller does not wait for it.
-        drop(node.partition().propose(vec![record(number)]).await.unwrap());
+        drop(node.default_partition().propose(vec![record(number)]).await.unwrap());
     }
-    assert_eq!(node.partition().produce(vec![record(20)]).await.unwrap().first_offset, 20);
+    assert_eq!(node.default_partition().produce(vec![record(20)]).await.unwrap().first_offset, 20);
     assert_holds(&node, 0..21).await;
     node.shutdown().await;
 }
@@ -200,8 +200,8 @@ async fn a_new_record_wakes_a_waiting_reader() {
     let waiting = tokio::spawn({
         let node = node.clone();
         async move {
-            node.partition().wait_for(2).await;
-            node.partition().range()
+            node.default_partition().wait_for(2).await;
+            node.default_partition().range()
         }
     });
     produce(&node, 0..3).await;
@@ -209,7 +209,7 @@ async fn a_new_record_wakes_a_waiting_reader() {
     // A shutdown wakes it, too.
     let waiting = tokio::spawn({
         let node = node.clone();
-        async move { node.partition().wait_for(1000).await }
+        async move { node.default_partition().wait_for(1000).await }
     });
     node.shutdown().await;
     waiting.await.unwrap();
@@ -219,10 +219,16 @@ async fn a_new_record_wakes_a_waiting_reader() {
 async fn a_miss_is_confirmed_and_names_the_range() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), config()).await;
-    assert!(matches!(node.partition().read(0, 1, 1).await, Err(ReadError::OutOfRange { asked: 0, first: 0, next: 0 })));
+    assert!(matches!(
+        node.default_partition().read(0, 1, 1).await,
+        Err(ReadError::OutOfRange { asked: 0, first: 0, next: 0 })
+    ));
     produce(&node, 0..3).await;
-    assert!(matches!(node.partition().read(3, 1, 1).await, Err(ReadError::OutOfRange { asked: 3, first: 0, next: 3 })));
-    assert_eq!(node.partition().confirmed_range().await.unwrap(), (0, 3));
+    assert!(matches!(
+        node.default_partition().read(3, 1, 1).await,
+        Err(ReadError::OutOfRange { asked: 3, first: 0, next: 3 })
+    ));
+    assert_eq!(node.default_partition().confirmed_range().await.unwrap(), (0, 3));
     node.shutdown().await;
 }
 
@@ -230,12 +236,15 @@ async fn a_miss_is_confirmed_and_names_the_range() {
 async fn invalid_records_are_refused_before_they_are_proposed() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), NodeConfig { produce_bytes_max: 100, ..config() }).await;
-    assert_eq!(node.partition().produce(vec![]).await, Err(ProduceError::Empty));
+    assert_eq!(node.default_partition().produce(vec![]).await, Err(ProduceError::Empty));
     let large = vec![Bytes::from(vec![0; 100])];
-    assert_eq!(node.partition().produce(large).await, Err(ProduceError::TooLarge { bytes: 170, max: 100 }));
-    assert_eq!(node.partition().range(), (0, 0));
+    assert_eq!(node.default_partition().produce(large).await, Err(ProduceError::TooLarge { bytes: 170, max: 100 }));
+    assert_eq!(node.default_partition().range(), (0, 0));
     node.shutdown().await;
-    assert_eq!(node.partition().produce(vec![record(0)]).await, Err(ProduceError::Stopped(StopReason::Shutdown)));
+    assert_eq!(
+        node.default_partition().produce(vec![record(0)]).await,
+        Err(ProduceError::Stopped(StopReason::Shutdown))
+    );
     assert_eq!(node.stopped().await, StopReason::Shutdown);
     assert_eq!(node.monitor().status().role, Role::Stopped);
 }
@@ -247,9 +256,9 @@ async fn a_disk_without_room_refuses_records_and_still_takes_a_trim() {
     produce(&node, 0..50).await;
     node.shutdown().await;
     let node = start(dir.path(), NodeConfig { reserve_bytes: u64::MAX, ..config() }).await;
-    assert!(matches!(node.partition().produce(vec![record(50)]).await, Err(ProduceError::DiskFull { .. })));
+    assert!(matches!(node.default_partition().produce(vec![record(50)]).await, Err(ProduceError::DiskFull { .. })));
     assert_holds(&node, 0..50).await;
-    assert_eq!(node.partition().trim(40).await.unwrap(), 40);
+    assert_eq!(node.default_partition().trim(40).await.unwrap(), 40);
     node.shutdown().await;
 }
 

@@ -124,20 +124,21 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
-    node.partition().produce(vec!["first".into()]).await.unwrap();
+    node.default_partition().produce(vec!["first".into()]).await.unwrap();
 
     let stalled = stall(&disk.reads).await;
     let readers: Vec<_> = (0..READERS)
         .map(|_| {
             let node = node.clone();
             tokio::spawn(async move {
-                seedlog_log::values(&node.partition().read(0, 1, 1).await.unwrap(), 0)[0].bytes.clone()
+                seedlog_log::values(&node.default_partition().read(0, 1, 1).await.unwrap(), 0)[0].bytes.clone()
             })
         })
         .collect();
     // Lets all readers ask for the record.
     tokio::task::yield_now().await;
-    let written = clock::timeout(Duration::from_secs(20), node.partition().produce(vec!["second".into()])).await;
+    let written =
+        clock::timeout(Duration::from_secs(20), node.default_partition().produce(vec!["second".into()])).await;
     assert_eq!(written.expect("the write does not wait for the reads").unwrap().first_offset, 1);
 
     drop(stalled);
@@ -153,16 +154,17 @@ async fn the_slow_removal_of_trimmed_segments_does_not_delay_a_write() {
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 2048).await;
     for _ in 0..20 {
-        node.partition().produce(vec![vec![0; 500].into()]).await.unwrap();
+        node.default_partition().produce(vec![vec![0; 500].into()]).await.unwrap();
     }
     let stalled = stall(&disk.reads).await;
     let trimmed = tokio::spawn({
         let node = node.clone();
-        async move { node.partition().trim(15).await }
+        async move { node.default_partition().trim(15).await }
     });
     // The removal begins during these writes.
     for offset in 20..60 {
-        let written = clock::timeout(Duration::from_secs(20), node.partition().produce(vec!["new".into()])).await;
+        let written =
+            clock::timeout(Duration::from_secs(20), node.default_partition().produce(vec!["new".into()])).await;
         assert_eq!(written.expect("the write does not wait for the removal").unwrap().first_offset, offset);
     }
     assert!(!trimmed.is_finished());
@@ -185,9 +187,9 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     let large = || vec![vec![0; 9_000].into()];
 
     let stalled = stall(&disk.syncs).await;
-    let late = node.partition().produce(large()).await;
+    let late = node.default_partition().produce(large()).await;
     assert!(matches!(late, Err(ProduceError::Unknown { .. })), "{late:?}");
-    let busy = node.partition().produce(large()).await;
+    let busy = node.default_partition().produce(large()).await;
     let Err(ProduceError::Busy { reason }) = busy else { panic!("{busy:?}") };
     assert_eq!(reason, "the memory for open requests (10000 bytes) has been taken for 200ms");
 
@@ -198,18 +200,38 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         node.monitor().why_not_ready()
     );
     // A small record would fit.
-    assert_eq!(node.partition().produce(vec!["small".into()]).await, Err(ProduceError::NotLeader { leader: None }));
+    assert_eq!(
+        node.default_partition().produce(vec!["small".into()]).await,
+        Err(ProduceError::NotLeader { leader: None })
+    );
 
     drop(stalled);
     node.monitor().ready().await.unwrap();
     let written = clock::timeout(Duration::from_secs(20), async {
         loop {
             // The first sync after the stall may take longer than `response_timeout` on a busy machine.
-            if let Ok(produced) = node.partition().produce(large()).await {
+            if let Ok(produced) = node.default_partition().produce(large()).await {
                 break produced;
             }
         }
     });
     assert!(written.await.unwrap().first_offset >= 1);
     node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), SlowDisk::default());
+    let node = start(dir.path(), &disk, 64 << 20).await;
+    node.default_partition().produce(vec!["first".into()]).await.unwrap();
+    let stalled = stall(&disk.reads).await;
+    clock::timeout(Duration::from_millis(100), node.default_partition().read(0, 1, 1)).await.unwrap_err();
+    let becomes = async |is_stalled| {
+        while matches!(node.monitor().why_not_ready(), Some(Unready::DiskStalled { .. })) != is_stalled {
+            clock::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    clock::timeout(Duration::from_secs(60), becomes(true)).await.unwrap();
+    drop(stalled);
+    clock::timeout(Duration::from_secs(60), becomes(false)).await.unwrap();
 }

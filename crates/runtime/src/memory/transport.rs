@@ -1,7 +1,10 @@
 //! Estimates the memory inside the HTTP libraries, which do not report it.
 
 use super::{Account, Charge};
+use crate::clock::{self, Instant};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tonic::codegen::http::Request;
 
 /// The tasks of a call, and the first buffers of its request and its answer.
@@ -10,6 +13,17 @@ const CALL_BYTES: usize = 24 << 10;
 const HEAD_BYTES: usize = 2 << 10;
 /// The bytes that the HTTP/2 library needs for each frame in its queues.
 pub(super) const FRAME_BYTES: usize = 512;
+/// The stream and the task of a call that has not begun, without its headers.
+const WAITING_CALL_BYTES: usize = 6 << 10;
+/// One byte of a frame can become a header. The library limits the headers of a call.
+const HEADER_BYTES: usize = 128;
+const HEADERS_BYTES_MAX: usize = 64 << 10;
+/// A frame with headers may never become a call, for example if it is invalid. It counts for this time at most.
+const WAITING_MAX: Duration = Duration::from_secs(5);
+/// The types of frames.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const CONTINUATION: u8 = 9;
 /// The charge changes in steps of this size, so that small calls do not change it at all.
 const STEP_BYTES: usize = 16 << 10;
 
@@ -18,7 +32,8 @@ pub fn call_bytes<B>(request: &Request<B>) -> usize {
     let uri = request.uri();
     let target =
         uri.path_and_query().map_or(0, |it| it.as_str().len()) + uri.authority().map_or(0, |it| it.as_str().len());
-    let headers: usize = request.headers().iter().map(|(name, value)| 128 + name.as_str().len() + value.len()).sum();
+    let headers: usize =
+        request.headers().iter().map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len()).sum();
     CALL_BYTES + 2 * (target + headers)
 }
 
@@ -35,7 +50,10 @@ struct Queued {
     calls_behind: usize,
     /// The calls since the socket last took all bytes. The library keeps the heads of their answers.
     unsent_heads: usize,
-    frames: DataFrames,
+    /// The arrival and the memory of each call whose task has not run yet. The library decodes all heads that it gets.
+    waiting_calls: VecDeque<(Instant, usize)>,
+    waiting_bytes: usize,
+    frames: Frames,
     charge: Charge,
 }
 
@@ -45,7 +63,23 @@ impl Transport {
     }
 
     pub fn received(&self, bytes: &[u8]) {
-        self.change(|queued| queued.unread_bytes += bytes.len() + FRAME_BYTES * queued.frames.count(bytes));
+        self.change(|queued| {
+            queued.unread_bytes += bytes.len();
+            queued.frames.scan(bytes, |kind, length| match kind {
+                DATA => queued.unread_bytes += FRAME_BYTES,
+                HEADERS | CONTINUATION => {
+                    let bytes = WAITING_CALL_BYTES + (length * HEADER_BYTES).min(HEADERS_BYTES_MAX);
+                    queued.waiting_calls.push_back((clock::now(), bytes));
+                    queued.waiting_bytes += bytes;
+                }
+                _ => {}
+            });
+        });
+    }
+
+    /// The task of a call runs, and counts its own memory from now on.
+    pub fn call_began(&self) {
+        self.change(|queued| queued.waiting_bytes -= queued.waiting_calls.pop_front().map_or(0, |(_, bytes)| bytes));
     }
 
     pub fn answered(&self) {
@@ -72,37 +106,43 @@ impl Transport {
     fn change(&self, change: impl FnOnce(&mut Queued)) {
         let mut queued = self.0.lock().expect("no holder panics");
         change(&mut queued);
-        let bytes = queued.unread_bytes + queued.unsent_heads * HEAD_BYTES;
+        while let Some((_, bytes)) = queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_MAX) {
+            queued.waiting_bytes -= bytes;
+        }
+        let bytes = queued.unread_bytes + queued.waiting_bytes + queued.unsent_heads * HEAD_BYTES;
         queued.charge.set(bytes / STEP_BYTES * STEP_BYTES);
     }
 }
 
-/// Finds the DATA frames in the bytes of a client. Source: RFC 9113, sections 3.4 and 4.1.
+/// Finds the frames in the bytes of a client. Source: RFC 9113, sections 3.4 and 4.1.
 #[derive(Default)]
-struct DataFrames {
+struct Frames {
     head: Vec<u8>,
     /// The bytes before the next head.
     skipped: usize,
     has_begun: bool,
 }
 
-impl DataFrames {
-    /// How many frames begin in these next bytes.
-    fn count(&mut self, mut bytes: &[u8]) -> usize {
+impl Frames {
+    /// Passes the type and the length of each frame that begins in these next bytes to `visit`.
+    fn scan(&mut self, mut bytes: &[u8], mut visit: impl FnMut(u8, usize)) {
         const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-        let mut frames = 0;
         loop {
             let skipped = self.skipped.min(bytes.len());
             (bytes, self.skipped) = (&bytes[skipped..], self.skipped - skipped);
             let (head, rest) = bytes.split_at(bytes.len().min(9 - self.head.len()));
             self.head.extend_from_slice(head);
-            let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return frames };
+            let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return };
             self.skipped = match std::mem::replace(&mut self.has_begun, true) {
-                true => u32::from_be_bytes([0, a, b, c]) as usize,
+                true => {
+                    let length = u32::from_be_bytes([0, a, b, c]) as usize;
+                    visit(kind, length);
+                    length
+                }
                 // HTTP/1 has no frames.
                 false => PREFACE.strip_prefix(&self.head[..]).map_or(usize::MAX, <[u8]>::len),
             };
-            (frames, bytes) = (frames + usize::from(kind == 0), rest);
+            bytes = rest;
             self.head.clear();
         }
     }
@@ -113,12 +153,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_data_frame_counts_once_however_its_bytes_arrive() {
+    fn each_frame_counts_once_however_its_bytes_arrive() {
         let frame = |kind| [0, 0, 1, kind, 0, 0, 0, 0, 1, 0];
         let bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(0), &frame(1), &frame(0)].concat();
         for step in 1..=bytes.len() {
-            let mut frames = DataFrames::default();
-            assert_eq!(bytes.chunks(step).map(|part| frames.count(part)).sum::<usize>(), 2);
+            let mut frames = Frames::default();
+            let mut found = Vec::new();
+            bytes.chunks(step).for_each(|part| frames.scan(part, |kind, length| found.push((kind, length))));
+            assert_eq!(found, [(DATA, 1), (HEADERS, 1), (DATA, 1)]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_call_counts_from_the_arrival_of_its_headers() {
+        let account = Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 20))).open();
+        let transport = Transport::new(&account);
+        let heads = |count| transport.received(&[0, 0, 1, HEADERS, 4, 0, 0, 0, 1, 0x83].repeat(count));
+        transport.received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        for _ in 0..1000 {
+            heads(1);
+            transport.call_began();
+        }
+        assert!(!account.is_closed());
+        heads(1000);
+        assert!(account.is_closed());
     }
 }

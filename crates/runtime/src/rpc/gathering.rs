@@ -75,6 +75,8 @@ impl AsyncRead for Gathering {
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
         if read.is_ready() {
             gathering.transport.received(&into.filled()[before..]);
+            // If these bytes have exceeded the budget, the library must not decode them.
+            gathering.check_open(context)?;
         }
         if gathering.awaited > 0 {
             gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);

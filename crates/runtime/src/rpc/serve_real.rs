@@ -139,6 +139,7 @@ impl Service<Request<Body>> for Current {
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let (caller, transport) = request.extensions_mut().remove::<(Caller, Transport)>().unwrap_or_default();
         let account = caller.account.clone();
+        transport.call_began();
         let call = account.charge(call_bytes(&request));
         if account.is_closed() {
             return ready(Ok(closing())).boxed();

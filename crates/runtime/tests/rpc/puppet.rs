@@ -6,7 +6,7 @@ use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
-    Server,
+    RegisterProducerRequest, RegisterProducerResponse, Server,
 };
 use seedlog_runtime::rpc::{Caller, Listener, Services, channel, wire, wire_stream};
 use seedlog_runtime::{clock, spawn, watch};
@@ -136,6 +136,13 @@ impl Log for Puppet {
             Some((answer.map(Response::into_inner), answered))
         });
         Ok(Response::new(answers.boxed()))
+    }
+
+    async fn register_producer(
+        &self,
+        _: Request<RegisterProducerRequest>,
+    ) -> Result<Response<RegisterProducerResponse>, Status> {
+        Err(Status::unimplemented("no test of the transport calls this"))
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {

@@ -20,7 +20,7 @@ struct Answer {
 }
 
 /// # Errors
-/// If the caller may do nothing with the log.
+/// If the caller may do nothing with any topic.
 pub fn activity(service: &Service) -> Result<Response, Failure> {
     service.open_status()?;
     Ok(answer::json(&Answer { step_ms: STEP.as_millis() as u64, steps: service.activity().steps() }))
@@ -51,5 +51,5 @@ fn totals(service: &Service) -> Totals {
         }
     }
     let (produced, consumed) = (service.traffic().produced.now(), service.traffic().consumed.now());
-    Totals { next_offset: service.monitor().status().next_offset, produced, consumed, acks }
+    Totals { appended_records: service.monitor().status().appended_records, produced, consumed, acks }
 }

@@ -1,6 +1,6 @@
-//! `/v1/tail`: a consume stream as server-sent events. Each record is one event with the id `OFFSET@CLUSTER`. A client
-//! that reconnects with Last-Event-ID, as browsers do, continues after the last record it received, or gets an error
-//! from another cluster.
+//! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
+//! `OFFSET@CLUSTER/TOPIC_ID`. A client that reconnects with Last-Event-ID, as browsers do, continues after the last
+//! record it received. It gets an error from another cluster, and from a new topic with the same name.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -8,6 +8,7 @@ use super::failure::Failure;
 use super::query::{Query, number};
 use super::records::RecordOut;
 use crate::call::{Answers, Call};
+use crate::consume::Reader;
 use crate::consume_stream::consume_stream;
 use crate::servers::shown_cluster_id;
 use crate::service::Service;
@@ -17,32 +18,33 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::StreamExt as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Start};
-use seedlog_auth::Action;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::Duration;
 
-pub const PARAMETERS: &[&str] = &["offset", "start", "start_time_ms", "values"];
+pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
 
 /// The time after which a silent stream sends a comment, so that proxies do not close the connection.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// The `call` ends with the stream of events.
-pub fn tail(
+pub async fn tail(
     mut service: Service,
+    topic: String,
     query: &Query,
     headers: &HeaderMap,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
     let as_text = query.values_as_text()?;
-    let mut request = query.start()?;
-    if let Some((seen, cluster)) = last_event_id(headers)? {
+    let mut request = ConsumeRequest { topic, ..query.start()? };
+    if let Some((seen, cluster, topic_id)) = last_event_id(headers)? {
         service = service.expecting(Some(&cluster));
-        request = ConsumeRequest { offset: seen + 1, ..ConsumeRequest::default() };
+        request = ConsumeRequest { start: Start::Offset.into(), offset: seen + 1, topic_id: Some(topic_id), ..request };
     }
-    let (first, next) = service.open(Action::Consume, &request.log)?.range();
+    let reader = Reader::open(&service, &request).await?;
+    let (first, next) = reader.partition.range();
     let cluster = shown_cluster_id(service.cluster_id());
-    let events = consume_stream(service, request.clone())?;
+    let events = consume_stream(reader, request.clone())?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
     if request.start() == Start::Offset && request.offset < first {
         return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
@@ -58,7 +60,7 @@ fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool
     match answer {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            let id = format!("{}@{cluster}", record.offset);
+            let id = format!("{}@{cluster}/{}", record.offset, consumed.topic_id);
             Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
@@ -69,15 +71,16 @@ fn json(shown: &impl Serialize) -> String {
     serde_json::to_string(shown).expect("strings and numbers always encode")
 }
 
-/// The offset and the cluster of the last event that the client received. A client that received none sends an empty
-/// header.
-pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<(u64, String)>, Failure> {
+/// The offset, the cluster and the topic id of the last event that the client received. A client that received none
+/// sends an empty header.
+pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<(u64, String, u32)>, Failure> {
     let Some(given) = headers.get("last-event-id").filter(|given| !given.is_empty()) else { return Ok(None) };
     let given = String::from_utf8_lossy(given.as_bytes()).into_owned();
     let max = u64::MAX - 1;
-    let (offset, cluster) = given.split_once('@').unwrap_or_default();
-    match number::<u64>(offset).filter(|seen| *seen <= max) {
-        Some(seen) => Ok(Some((seen, cluster.to_owned()))),
+    let (offset, rest) = given.split_once('@').unwrap_or_default();
+    let (cluster, topic_id) = rest.split_once('/').unwrap_or_default();
+    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id)) {
+        Some((seen, topic_id)) => Ok(Some((seen, cluster.to_owned(), topic_id))),
         None => Err(Failure::LastEventId { given, max }),
     }
 }
@@ -96,8 +99,8 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        assert_eq!(parsed(b"18446744073709551614@c").ok(), Some(Some((u64::MAX - 1, "c".to_owned()))));
-        for bad in [&b"18446744073709551615@c"[..], b"-1@c", b"+1@c", b"one@c", b"1", b"\xff"] {
+        assert_eq!(parsed(b"18446744073709551614@c/7").ok(), Some(Some((u64::MAX - 1, "c".to_owned(), 7))));
+        for bad in [&b"18446744073709551615@c/7"[..], b"-1@c/7", b"+1@c/7", b"one@c/7", b"1", b"1@c", b"\xff"] {
             let message = parsed(bad).unwrap_err().to_string();
             assert!(message.contains("it must be the id of an event"), "{message}");
         }

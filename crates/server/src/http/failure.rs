@@ -23,7 +23,8 @@ pub enum Failure {
     #[error(transparent)]
     Query(#[from] BadQuery),
     #[error(
-        "the header Last-Event-ID is {given:?}, it must be the id of an event: an offset up to {max}, @, and a cluster id"
+        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID, with an \
+         offset up to {max}"
     )]
     LastEventId { given: String, max: u64 },
     #[error("the body has {bytes} bytes or more, the limit is {MESSAGE_BYTES_MAX}")]
@@ -32,7 +33,7 @@ pub enum Failure {
     BodyLate { after: Duration },
     #[error("the body is incomplete: {error}")]
     BodyBroken { error: String },
-    #[error("GET {path} takes no body: put the parameters into the query, such as {path}?name=value")]
+    #[error("this request takes no body: put any parameters into the query, such as {path}?name=value")]
     BodyUnasked { path: String },
     #[error("no answer within {after:?}{}", if *writes { "; the request may or may not have been written" } else { "" })]
     NotAnswered { after: Duration, writes: bool },
@@ -184,13 +185,15 @@ impl Failed for Failure {
 
 fn status_of(error: &ApiError) -> StatusCode {
     match error {
-        ApiError::OffsetOutOfRange { .. } | ApiError::UnknownLog { .. } => StatusCode::NOT_FOUND,
+        ApiError::OffsetOutOfRange { .. } | ApiError::UnknownPartition { .. } => StatusCode::NOT_FOUND,
+        ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } => StatusCode::NOT_FOUND,
         ApiError::UnknownServer { .. } => StatusCode::NOT_FOUND,
-        ApiError::BadServerId { .. } => StatusCode::BAD_REQUEST,
+        ApiError::BadServerId { .. } | ApiError::PartitionRequired { .. } => StatusCode::BAD_REQUEST,
         ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         ApiError::EmptyRequest | ApiError::RecordAndRecords | ApiError::Malformed { .. } => StatusCode::BAD_REQUEST,
-        ApiError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
-        ApiError::ExpectedOffset { .. } => StatusCode::CONFLICT,
+        ApiError::ExpectedOffset { .. } | ApiError::TopicExists { .. } => StatusCode::CONFLICT,
+        ApiError::TopicRefused { .. } | ApiError::EpochTooOld { .. } => StatusCode::PRECONDITION_FAILED,
+        ApiError::Mirrored { .. } | ApiError::NotMirrored { .. } => StatusCode::PRECONDITION_FAILED,
         ApiError::Fenced { .. } | ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. } => {
             StatusCode::PRECONDITION_FAILED
         }
@@ -215,7 +218,7 @@ fn facts_of(error: &ApiError) -> Map<String, Value> {
     map.insert("reason".to_owned(), Value::from(reason));
     for (name, fact) in facts {
         // A name and an id stay strings even if they consist of digits.
-        let is_text = matches!(name.as_str(), "id" | "name" | "what" | "field" | "cluster" | "expected_cluster");
+        let is_text = matches!(name.as_str(), "id" | "name" | "what" | "similar" | "cluster" | "expected_cluster");
         let number = fact.parse::<u64>().ok().filter(|_| !is_text);
         map.insert(name, number.map_or_else(|| Value::from(fact), Value::from));
     }
@@ -238,10 +241,10 @@ mod tests {
                 ),
             ),
             (
-                Failure::from(ApiError::UnknownLog { name: "7".into() }),
+                Failure::from(ApiError::UnknownTopic { name: "7".into(), similar: Some("77".into()) }),
                 (
                     404,
-                    r#"{"error":{"code":"NOT_FOUND","message":"there is no log \"7\"","name":"7","reason":"UNKNOWN_LOG"}}"#,
+                    r#"{"error":{"code":"NOT_FOUND","message":"there is no topic \"7\"; did you mean \"77\"?","name":"7","reason":"UNKNOWN_TOPIC","similar":"77"}}"#,
                 ),
             ),
             (

@@ -5,7 +5,7 @@ use super::body::BadBody;
 use super::failure::Failure;
 use super::query::Query;
 use super::routes::ROUTES;
-use super::{admin, chapter_1, events, records};
+use super::{admin, chapter_1, events, records, topics};
 use crate::limits::Limits;
 use axum::http::{HeaderMap, HeaderValue};
 use seedlog_api::v1::{ProduceRequest, Record};
@@ -27,7 +27,7 @@ pub fn http(input: &[u8]) {
     if let Ok(value) = HeaderValue::from_bytes(header) {
         let headers = HeaderMap::from_iter([(axum::http::HeaderName::from_static("last-event-id"), value)]);
         match events::last_event_id(&headers) {
-            Ok(seen) => assert!(seen.is_none_or(|(seen, _)| seen < u64::MAX && !header.starts_with(b"+"))),
+            Ok(seen) => assert!(seen.is_none_or(|(seen, ..)| seen < u64::MAX && !header.starts_with(b"+"))),
             Err(failure) => refused(failure, &[]),
         }
     }
@@ -65,14 +65,14 @@ fn bodies(body: &[u8]) {
         Err(failure) => refused(failure, body),
     }
     match chapter_1::value(body) {
-        // `/v1/records` accepts every body that chapter 1 accepts.
+        // `/v1/topics/NAME/records` accepts every body that chapter 1 accepts.
         Ok(value) => assert_eq!(records::request(body).unwrap().record.unwrap().value, value),
         Err(error) => refused(error.into(), body),
     }
     if let Err(error) = chapter_1::offset(body) {
         refused(error.into(), body);
     }
-    for error in admin::understood(body).into_iter().filter_map(Result::err) {
+    for error in admin::understood(body).into_iter().chain(topics::understood(body)).filter_map(Result::err) {
         refused(error.into(), body);
     }
 }

@@ -21,11 +21,13 @@ mod listener;
 mod metrics;
 mod openapi;
 mod page;
+mod producers;
 mod query;
 mod records;
 mod routes;
 mod servers;
 mod tls_port;
+mod topics;
 mod whole;
 
 pub use activity::follow as follow_activity;

@@ -21,7 +21,6 @@ mod tests {
     use crate::http::metrics::Format;
     use crate::http::query::BadQuery;
     use crate::http::routes::ROUTES;
-    use crate::http::{events, records};
     use seedlog_api::ApiError;
     use serde_json::Value;
     use std::collections::BTreeSet;
@@ -65,11 +64,9 @@ mod tests {
                 .filter(|parameter| parameter["in"] == "query")
                 .map(|parameter| parameter["name"].as_str().unwrap())
                 .collect();
-            let known = match (method.as_str(), path.as_str()) {
-                ("GET", "/v1/records") => records::PARAMETERS,
-                ("GET", "/v1/tail") => events::PARAMETERS,
-                _ => &[],
-            };
+            let (_, _, endpoint) =
+                ROUTES.iter().find(|(at, takes, _)| *at == path && takes.as_str() == method).unwrap();
+            let known = endpoint.parameters().unwrap_or_default();
             assert_eq!(described, known.iter().copied().collect(), "{method} {path}");
         }
     }
@@ -102,7 +99,15 @@ mod tests {
             ApiError::Fenced { given: None, current: 0 }.into(),
             ApiError::SequenceTooOld { sequence: 0, expected: 0 }.into(),
             ApiError::SequenceGap { sequence: 0, expected: 0 }.into(),
-            ApiError::ProducerForgotten { known_end: 0, forgotten_end: 0, log_end: 0 }.into(),
+            ApiError::ProducerForgotten { id: 0 }.into(),
+            ApiError::EpochTooOld { epoch: 0, current: 0 }.into(),
+            ApiError::UnknownTopic { name: text(), similar: None }.into(),
+            ApiError::TopicDeleted { name: text() }.into(),
+            ApiError::TopicExists { name: text() }.into(),
+            ApiError::UnknownPartition { name: text(), partition: 0, partitions: 0 }.into(),
+            ApiError::PartitionRequired { name: text(), partitions: 0 }.into(),
+            ApiError::TopicRefused { what: text() }.into(),
+            ApiError::Mirrored { name: text() }.into(),
             ApiError::OtherCluster { expected: text(), found: text() }.into(),
             ApiError::NoLeader.into(),
             ApiError::NotReady { what: text() }.into(),
@@ -141,8 +146,11 @@ mod tests {
                     ApiError::BadServerId { .. } | ApiError::UnknownServer { .. } | ApiError::NotAVoter { .. } => {}
                     ApiError::LastVoter { .. } | ApiError::ChangeInProgress | ApiError::ChangeRefused { .. } => {}
                     ApiError::Unauthenticated | ApiError::PermissionDenied { .. } | ApiError::Internal { .. } => {}
-                    // The HTTP API has no field for a log or a group yet.
-                    ApiError::UnknownLog { .. } | ApiError::Unsupported { .. } => {}
+                    ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } | ApiError::TopicExists { .. } => {}
+                    ApiError::UnknownPartition { .. } | ApiError::PartitionRequired { .. } => {}
+                    ApiError::TopicRefused { .. } | ApiError::Mirrored { .. } | ApiError::EpochTooOld { .. } => {}
+                    // A mirror uses gRPC.
+                    ApiError::NotMirrored { .. } => {}
                 },
             }
         }

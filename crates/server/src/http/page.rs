@@ -1,4 +1,4 @@
-//! The page that a browser gets at `/`. It shows the cluster and the log, and uses only the API under `/v1/`.
+//! The page that a browser gets at `/`. It shows the cluster and its topics, and uses only the API under `/v1/`.
 
 use super::body;
 use axum::body::Body;

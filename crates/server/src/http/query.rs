@@ -76,7 +76,12 @@ impl Query {
         }
     }
 
-    /// Where to start: at `offset`, or as `start` says. The default is the earliest record.
+    /// The id that the topic in the path must have.
+    pub fn topic_id(&self) -> Result<Option<u32>, BadQuery> {
+        self.number("topic_id", 0..=u32::MAX)
+    }
+
+    /// Where to start: in `partition`, at `offset`, or as `start` says. The default is the earliest record.
     pub fn start(&self) -> Result<ConsumeRequest, BadQuery> {
         const STARTS: [&str; 4] = ["offset", "earliest", "latest", "time"];
         let wrong = |name, what| Err(BadQuery::Combination { name, what });
@@ -106,6 +111,8 @@ impl Query {
             _ => Start::Time,
         };
         Ok(ConsumeRequest {
+            topic_id: self.topic_id()?,
+            partition: self.number("partition", 0..=u32::MAX)?,
             start: start.into(),
             offset: offset.unwrap_or_default(),
             start_time_ms: time.unwrap_or_default(),

@@ -1,10 +1,11 @@
-//! `/v1/records`: produce and consume, with the same options as in gRPC.
+//! `/v1/topics/NAME/records`: produce and consume, with the same options as in gRPC.
 
-use super::answer;
 use super::body::{BadBody, Object, decoded, given, json};
 use super::failure::Failure;
 use super::query::{BadQuery, Query};
 use super::whole::Whole;
+use super::{answer, producers};
+use crate::consume::Reader;
 use crate::limits::Limits;
 use crate::service::Service;
 use axum::response::Response;
@@ -12,12 +13,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{ConsumeRequest, Header, Origin, ProduceRequest, Record};
+use seedlog_api::v1::{ConsumeRequest, Header, ProduceRequest, ProduceResponse, Record};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub const PARAMETERS: &[&str] = &["offset", "start", "start_time_ms", "max_records", "max_bytes", "wait_ms", "values"];
+pub const PARAMETERS: &[&str] =
+    &["topic_id", "partition", "offset", "start", "start_time_ms", "max_records", "max_bytes", "wait_ms", "values"];
 
 /// How many records an answer has at most if the request sets no limit.
 const MAX_RECORDS: u32 = 100;
@@ -36,13 +38,11 @@ struct ProduceIn {
     #[serde(default, deserialize_with = "given")]
     producer_id: Option<String>,
     #[serde(default)]
-    sequence: Whole<u64>,
+    sequence: Whole<u32>,
     #[serde(default)]
-    allow_sequence_gap: bool,
-    #[serde(default)]
-    known_end: Whole<u64>,
-    #[serde(default)]
-    generated_id: bool,
+    producer_epoch: Whole<u32>,
+    #[serde(default, deserialize_with = "given")]
+    partition: Option<Whole<u32>>,
     #[serde(default, deserialize_with = "given")]
     fencing_token: Option<Whole<u64>>,
 }
@@ -71,9 +71,8 @@ struct RecordIn {
     _term: Option<IgnoredAny>,
     #[serde(default, rename = "append_time_ms")]
     _append_time_ms: Option<IgnoredAny>,
-    /// Only a mirror sets the origins, over gRPC.
-    #[serde(default, rename = "origins")]
-    _origins: Option<IgnoredAny>,
+    #[serde(default, rename = "partition")]
+    _partition: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -91,12 +90,15 @@ struct Produced {
     offset: u64,
     count: u32,
     repeated: bool,
+    partition: u32,
+    topic_id: u32,
 }
 
 #[derive(Serialize)]
 struct Consumed {
     records: Vec<RecordOut>,
     next_offset: u64,
+    topic_id: u32,
 }
 
 /// A record as JSON. Leaves out the same empty fields as gRPC.
@@ -119,15 +121,7 @@ pub struct RecordOut {
     kind: u32,
     term: u64,
     append_time_ms: i64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    origins: Vec<OriginOut>,
-}
-
-#[derive(Serialize)]
-struct OriginOut {
-    cluster_id: String,
-    offset: u64,
-    append_time_ms: i64,
+    partition: u32,
 }
 
 #[derive(Serialize)]
@@ -171,36 +165,32 @@ impl RecordOut {
             kind: record.r#type,
             term: record.term,
             append_time_ms: record.append_time_ms,
-            origins: record.origins.into_iter().map(OriginOut::from).collect(),
+            partition: record.partition,
         }
     }
 }
 
-impl From<Origin> for OriginOut {
-    fn from(Origin { cluster_id, offset, append_time_ms }: Origin) -> OriginOut {
-        OriginOut { cluster_id, offset, append_time_ms }
-    }
+pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+    let request = ProduceRequest { topic, topic_id: query.topic_id()?, ..request(body)? };
+    let ProduceResponse { offset, count, repeated, partition, topic_id, .. } = service.produce(request).await?;
+    Ok(answer::json(&Produced { offset, count, repeated, partition, topic_id }))
 }
 
-pub async fn produce(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let produced = service.produce(request(body)?).await?;
-    Ok(answer::json(&Produced { offset: produced.offset, count: produced.count, repeated: produced.repeated }))
-}
-
-pub async fn consume(service: &Service, query: &Query) -> Result<Response, Failure> {
+pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
     let as_text = query.values_as_text()?;
-    let request = asked(query)?;
-    let waited = request.wait_ms > 0;
-    let records = match service.consume(request).await {
-        // A client that follows the log asks again.
+    let request = ConsumeRequest { topic, ..asked(query)? };
+    let reader = Reader::open(service, &request).await?;
+    let (waited, topic_id) = (request.wait_ms > 0, reader.topic_id);
+    let records = match reader.consume(request).await {
+        // A client that follows the partition asks again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
-            return Ok(answer::json(&Consumed { records: Vec::new(), next_offset: next }));
+            return Ok(answer::json(&Consumed { records: Vec::new(), next_offset: next, topic_id }));
         }
         consumed => consumed?.records,
     };
     let next_offset = records.last().map_or(0, |record| record.offset + 1);
     let records = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
-    Ok(answer::json(&Consumed { records, next_offset }))
+    Ok(answer::json(&Consumed { records, next_offset, topic_id }))
 }
 
 /// The consume request that the query describes.
@@ -230,19 +220,14 @@ pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
             (None, records.collect::<Result<_, _>>()?)
         }
     };
-    if parsed.producer_id.as_deref() == Some("") {
-        let what = "is empty: name the producer, or leave it out";
-        return Err(BadBody::Field { field: "producer_id".to_owned(), what }.into());
-    }
     Ok(ProduceRequest {
         record,
         records,
         expected_offset: parsed.expected_offset.map(|Whole(offset)| offset),
-        producer_id: parsed.producer_id.unwrap_or_default(),
+        producer_id: parsed.producer_id.as_deref().map_or(Ok(0), producers::id)?,
         sequence: parsed.sequence.0,
-        allow_sequence_gap: parsed.allow_sequence_gap,
-        known_end: parsed.known_end.0,
-        generated_id: parsed.generated_id,
+        producer_epoch: parsed.producer_epoch.0,
+        partition: parsed.partition.map(|Whole(number)| number),
         fencing_token: parsed.fencing_token.map(|Whole(token)| token),
         ..ProduceRequest::default()
     })
@@ -299,7 +284,7 @@ mod tests {
 
     const WHOLE: &str = r#"{"records":[{"value":"aGk=","key":"aw==","headers":[{"name":"n","value":"dg=="}],
         "timestamp_ms":-5,"type":7,"offset":3,"term":1,"append_time_ms":9},{"value_text":"\u00fc","key_text":"\u00e4"}],
-        "expected_offset":0,"producer_id":"p","sequence":4,"allow_sequence_gap":true,"known_end":5,"generated_id":true,
+        "expected_offset":0,"producer_id":"9223372036854775807","sequence":4,"producer_epoch":5,"partition":6,
         "fencing_token":2}"#;
 
     fn refusal(body: &str) -> String {
@@ -321,11 +306,10 @@ mod tests {
         let wanted = ProduceRequest {
             records: vec![first, second],
             expected_offset: Some(0),
-            producer_id: "p".into(),
+            producer_id: i64::MAX as u64,
             sequence: 4,
-            allow_sequence_gap: true,
-            known_end: 5,
-            generated_id: true,
+            producer_epoch: 5,
+            partition: Some(6),
             fencing_token: Some(2),
             ..ProduceRequest::default()
         };
@@ -335,8 +319,7 @@ mod tests {
     #[test]
     fn a_consumed_record_can_be_sent_back() {
         let record = request(WHOLE.as_bytes()).unwrap().records.remove(0);
-        let origins = vec![Origin { cluster_id: "c".into(), offset: 3, append_time_ms: 5 }];
-        let kept = Record { offset: 8, term: 2, append_time_ms: 77, origins, ..record.clone() };
+        let kept = Record { offset: 8, term: 2, append_time_ms: 77, partition: 3, ..record.clone() };
         for as_text in [false, true] {
             let shown = serde_json::to_string(&RecordOut::of(kept.clone(), as_text)).unwrap();
             let again = request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
@@ -374,7 +357,8 @@ mod tests {
             (r#"{"record":{"value":""},"record":{"value":""}}"#, "duplicate field `record`"),
             (r#"{"record":{"value":"","type":4294967296}}"#, "expected u32"),
             (r#"{"records":{"value":""}}"#, "invalid type: map, expected a sequence"),
-            (r#"{"record":{"value":""},"producer_id":""}"#, "producer_id is empty"),
+            (r#"{"record":{"value":""},"producer_id":"0"}"#, "producer_id is not an id from POST /v1/producers"),
+            (r#"{"record":{"value":""},"producer_id":7}"#, "expected a string"),
             (r#"{"records":[["aGk="]]}"#, "invalid type: sequence, expected an object"),
             (r#"{"record":{"value_text":"\ud800"}}"#, "at line 1, column"),
         ];

@@ -5,7 +5,10 @@ use super::failure::Failure;
 use super::hosts::Hosts;
 use super::large_body;
 use super::query::Query;
-use super::{activity, admin, answer, chapter_1, diagnose, events, health, metrics, openapi, page, records, servers};
+use super::{
+    activity, admin, answer, chapter_1, diagnose, events, health, metrics, openapi, page, producers, records, servers,
+    topics,
+};
 use crate::call::{self, Call};
 use crate::endpoints::Stage;
 use crate::service::Service;
@@ -32,11 +35,13 @@ pub enum Endpoint {
     Consume,
     Tail,
     Servers,
-    Describe,
+    RegisterProducer,
+    ListTopics,
+    CreateTopic,
+    DescribeTopic,
+    SetTopic,
+    DeleteTopic,
     Trim,
-    Retention,
-    SetRetention,
-    Fence,
     RemoveServer,
     ReplaceServer,
     TransferLeader,
@@ -54,15 +59,17 @@ pub enum Endpoint {
 pub static ROUTES: &[(&str, Method, Endpoint)] = &[
     ("/", Method::GET, Endpoint::ConsumeOne),
     ("/", Method::POST, Endpoint::ProduceOne),
-    ("/v1/records", Method::GET, Endpoint::Consume),
-    ("/v1/records", Method::POST, Endpoint::Produce),
-    ("/v1/tail", Method::GET, Endpoint::Tail),
+    ("/v1/topics", Method::GET, Endpoint::ListTopics),
+    ("/v1/topics/{topic}", Method::GET, Endpoint::DescribeTopic),
+    ("/v1/topics/{topic}", Method::PUT, Endpoint::CreateTopic),
+    ("/v1/topics/{topic}", Method::PATCH, Endpoint::SetTopic),
+    ("/v1/topics/{topic}", Method::DELETE, Endpoint::DeleteTopic),
+    ("/v1/topics/{topic}/records", Method::GET, Endpoint::Consume),
+    ("/v1/topics/{topic}/records", Method::POST, Endpoint::Produce),
+    ("/v1/topics/{topic}/tail", Method::GET, Endpoint::Tail),
+    ("/v1/topics/{topic}/trim", Method::POST, Endpoint::Trim),
+    ("/v1/producers", Method::POST, Endpoint::RegisterProducer),
     ("/v1/servers", Method::GET, Endpoint::Servers),
-    ("/v1/describe", Method::GET, Endpoint::Describe),
-    ("/v1/trim", Method::POST, Endpoint::Trim),
-    ("/v1/retention", Method::GET, Endpoint::Retention),
-    ("/v1/retention", Method::PUT, Endpoint::SetRetention),
-    ("/v1/fence", Method::PUT, Endpoint::Fence),
     ("/v1/remove-server", Method::POST, Endpoint::RemoveServer),
     ("/v1/replace-server", Method::POST, Endpoint::ReplaceServer),
     ("/v1/transfer-leader", Method::POST, Endpoint::TransferLeader),
@@ -84,6 +91,9 @@ impl Endpoint {
             Endpoint::ProduceOne | Endpoint::ConsumeOne => None,
             Endpoint::Consume => Some(records::PARAMETERS),
             Endpoint::Tail => Some(events::PARAMETERS),
+            Endpoint::DescribeTopic => Some(&["topic_id", "producer_id"]),
+            Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => Some(&["topic_id"]),
+            Endpoint::Metrics => Some(&["topic"]),
             _ => Some(&[]),
         }
     }
@@ -95,10 +105,13 @@ impl Endpoint {
             Endpoint::ConsumeOne | Endpoint::Consume => call::Method::Consume,
             Endpoint::Tail => call::Method::ConsumeStream,
             Endpoint::Servers => call::Method::GetServers,
-            Endpoint::Describe | Endpoint::Retention => call::Method::Describe,
+            Endpoint::RegisterProducer => call::Method::RegisterProducer,
+            Endpoint::ListTopics => call::Method::ListTopics,
+            Endpoint::CreateTopic => call::Method::CreateTopic,
+            Endpoint::DescribeTopic => call::Method::DescribeTopic,
+            Endpoint::SetTopic => call::Method::SetTopic,
+            Endpoint::DeleteTopic => call::Method::DeleteTopic,
             Endpoint::Trim => call::Method::Trim,
-            Endpoint::SetRetention => call::Method::SetRetention,
-            Endpoint::Fence => call::Method::Fence,
             Endpoint::RemoveServer => call::Method::RemoveServer,
             Endpoint::ReplaceServer => call::Method::ReplaceServer,
             Endpoint::TransferLeader => call::Method::TransferLeader,
@@ -111,9 +124,9 @@ impl Endpoint {
     }
 
     fn takes_body(self) -> bool {
-        use Endpoint::{ConsumeOne, Fence, Produce, ProduceOne, SetRetention, Trim};
+        use Endpoint::{ConsumeOne, CreateTopic, Produce, ProduceOne, SetTopic, Trim};
         use Endpoint::{RemoveServer, ReplaceServer, SetLogLevels, TransferLeader};
-        matches!(self, ConsumeOne | Fence | Produce | ProduceOne | SetRetention | Trim)
+        matches!(self, ConsumeOne | CreateTopic | Produce | ProduceOne | SetTopic | Trim)
             || matches!(self, RemoveServer | ReplaceServer | SetLogLevels | TransferLeader)
     }
 
@@ -123,7 +136,8 @@ impl Endpoint {
     }
 
     fn writes(self) -> bool {
-        self.takes_body() && self != Endpoint::ConsumeOne || self == Endpoint::RaiseLevel
+        self.takes_body() && self != Endpoint::ConsumeOne
+            || matches!(self, Endpoint::RaiseLevel | Endpoint::DeleteTopic | Endpoint::RegisterProducer)
     }
 }
 
@@ -220,18 +234,21 @@ async fn run(
     body: Bytes,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
+    let topic = split_at_topic(parts.uri.path()).unwrap_or_default().0.to_owned();
     match endpoint {
         Endpoint::ProduceOne => chapter_1::produce(&service, &body).await,
         Endpoint::ConsumeOne => chapter_1::consume(&service, &body).await,
-        Endpoint::Produce => records::produce(&service, &body).await,
-        Endpoint::Consume => records::consume(&service, query).await,
-        Endpoint::Tail => events::tail(service, query, &parts.headers, call),
+        Endpoint::Produce => records::produce(&service, topic, query, &body).await,
+        Endpoint::Consume => records::consume(&service, topic, query).await,
+        Endpoint::Tail => events::tail(service, topic, query, &parts.headers, call).await,
         Endpoint::Servers => servers::servers(&service).await,
-        Endpoint::Describe => admin::describe(&service).await,
-        Endpoint::Trim => admin::trim(&service, &body).await,
-        Endpoint::Retention => admin::retention(&service).await,
-        Endpoint::SetRetention => admin::set_retention(&service, &body).await,
-        Endpoint::Fence => admin::fence(&service, &body).await,
+        Endpoint::RegisterProducer => producers::register(&service).await,
+        Endpoint::ListTopics => topics::list(&service).await,
+        Endpoint::CreateTopic => topics::create(&service, topic, &body).await,
+        Endpoint::DescribeTopic => topics::describe(&service, topic, query).await,
+        Endpoint::SetTopic => topics::set(&service, topic, query, &body).await,
+        Endpoint::DeleteTopic => topics::delete(&service, topic, query).await,
+        Endpoint::Trim => topics::trim(&service, topic, query, &body).await,
         Endpoint::RemoveServer => admin::remove_server(&service, &body).await,
         Endpoint::ReplaceServer => admin::replace_server(&service, &body).await,
         Endpoint::TransferLeader => admin::transfer_leader(&service, &body).await,
@@ -243,12 +260,22 @@ async fn run(
         Endpoint::OpenApi => Ok(openapi::document()),
         Endpoint::Live => health::live(&service),
         Endpoint::Ready => health::ready(&service),
-        Endpoint::Metrics => Ok(metrics::metrics(&service, &parts.headers).await),
+        Endpoint::Metrics => match query.text("topic") {
+            Some(topic) => Ok(metrics::of_partitions(&service, topic, &parts.headers)?),
+            None => Ok(metrics::metrics(&service, &parts.headers).await),
+        },
     }
 }
 
+/// The name in `/v1/topics/NAME`, and the rest of the path.
+fn split_at_topic(path: &str) -> Option<(&str, &str)> {
+    let rest = path.strip_prefix("/v1/topics/")?;
+    Some(rest.split_at(rest.find('/').unwrap_or(rest.len()))).filter(|(name, _)| !name.is_empty())
+}
+
 fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
-    let here: Vec<_> = ROUTES.iter().filter(|(at, _, _)| *at == path).collect();
+    let (start, rest) = split_at_topic(path).map_or(("", path), |(_, rest)| ("/v1/topics/{topic}", rest));
+    let here: Vec<_> = ROUTES.iter().filter(|(at, _, _)| at.strip_prefix(start) == Some(rest)).collect();
     if here.is_empty() {
         let mut there_is: Vec<&str> = ROUTES.iter().map(|(at, _, _)| *at).collect();
         there_is.dedup();
@@ -274,20 +301,22 @@ mod tests {
         for (path, method, endpoint) in ROUTES {
             assert_eq!(find(path, method).ok(), Some(*endpoint), "{method} {path}");
         }
-        for path in ["", "//", "/v1", "/v1/", "/v1/records/", "/V1/records", "/v1/records/0", "/v1%2Frecords"] {
+        for path in
+            ["", "//", "/v1", "/v1/", "/v1/topics/", "/V1/topics", "/v1/topics//tail", "/v1/topics/a/", "/v1%2Ftopics"]
+        {
             let message = find(path, &Method::GET).unwrap_err().to_string();
-            assert!(message.contains(&format!("{path:?}")) && message.contains("/v1/records, /v1/tail"), "{message}");
+            assert!(message.contains(&format!("{path:?}")) && message.contains("/v1/topics, /v1/topics/"), "{message}");
         }
     }
 
     #[test]
     fn a_method_that_is_not_there_is_told_which_are() {
-        let allowed = |path: &str| match find(path, &Method::DELETE) {
+        let allowed = |path: &str| match find(path, &Method::TRACE) {
             Err(Failure::NoSuchMethod { allow, .. }) => allow,
             other => panic!("{path}: {other:?}"),
         };
         assert_eq!(allowed("/"), "GET, HEAD, POST");
-        assert_eq!(allowed("/v1/retention"), "GET, HEAD, PUT");
+        assert_eq!(allowed("/v1/topics/orders"), "GET, HEAD, PUT, PATCH, DELETE");
         assert_eq!(allowed("/livez"), "GET, HEAD");
     }
 }

@@ -37,8 +37,8 @@ struct ServerJson {
 #[derive(Serialize)]
 struct OwnNumbers {
     term: u64,
-    first_offset: u64,
-    next_offset: u64,
+    kept_records: u64,
+    appended_records: u64,
     last_index: u64,
     committed_index: u64,
     applied_index: u64,
@@ -52,6 +52,14 @@ struct OwnNumbers {
     not_ready: Option<String>,
     /// Null if it is not known.
     disk_free_bytes: Option<u64>,
+    /// Null unless deleted records take much space.
+    held_back: Option<HeldBackJson>,
+}
+
+#[derive(Serialize)]
+struct HeldBackJson {
+    bytes: u64,
+    topics: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -93,8 +101,8 @@ fn server(server: Server) -> ServerJson {
     };
     let own = answers.then_some(OwnNumbers {
         term: server.term,
-        first_offset: server.first_offset,
-        next_offset: server.next_offset,
+        kept_records: server.kept_records,
+        appended_records: server.appended_records,
         last_index: server.last_index,
         committed_index: server.committed_index,
         applied_index: server.applied_index,
@@ -104,6 +112,7 @@ fn server(server: Server) -> ServerJson {
         heartbeat_ms_least: Some(server.heartbeat_ms_least).filter(|least| *least > 0),
         not_ready: Some(server.not_ready).filter(|why| !why.is_empty()),
         disk_free_bytes: server.disk_free_bytes,
+        held_back: server.held_back.map(|held| HeldBackJson { bytes: held.bytes, topics: held.topics }),
     });
     let gossip = server.gossip.map(gossip);
     let level = |level: u32| Some(level).filter(|level| *level > 0);

@@ -82,6 +82,8 @@ impl Load {
             Error::Server(
                 ApiError::SequenceGap { .. }
                     | ApiError::SequenceTooOld { .. }
+                    | ApiError::EpochTooOld { .. }
+                    | ApiError::ProducerForgotten { .. }
                     | ApiError::OffsetOutOfRange { .. }
                     | ApiError::Internal { .. }
             ) | Error::BadAnswer { .. }

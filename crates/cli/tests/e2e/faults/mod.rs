@@ -15,6 +15,7 @@ mod partitions;
 mod pause;
 mod producers;
 mod restarts;
+mod resume;
 mod tail;
 mod trial;
 mod upgrade;

@@ -4,18 +4,16 @@
 use super::check::Value;
 use super::load::{Load, TRY_AGAIN_AFTER};
 use futures_util::future::join;
-use seedlog_client::{Conditions, Error, ProduceResults, ProduceSender, ProducerSequence, Record};
+use seedlog_client::{Conditions, Error, IN_FLIGHT_MAX, ProduceResults, ProduceSender, ProducerSequence, Record};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::time::MissedTickBehavior;
 
-/// Unanswered requests of one stream, fewer than the log remembers per producer.
-const IN_FLIGHT_MAX: usize = 32;
-
 /// Sends one record per call, and pauses after each answer. Returns the number of records.
 pub async fn one_by_one(load: Arc<Load>, producer: usize, pause: Duration) -> u64 {
+    let id = register(&load, producer).await;
     let mut turn = producer;
     let mut client = load.client(turn, 1);
     let mut sequence = 0;
@@ -23,7 +21,7 @@ pub async fn one_by_one(load: Arc<Load>, producer: usize, pause: Duration) -> u6
         let value = Value { producer, sequence };
         loop {
             let begun = Instant::now();
-            match client.produce_if(vec![record(&load, value)], &conditions(value)).await {
+            match client.produce_if(vec![record(&load, value)], &conditions(id, value)).await {
                 Ok(produced) => break load.acked(value, produced.first_offset, begun),
                 Err(error) => load.failed(&format!("producer {producer}"), &error),
             }
@@ -39,7 +37,8 @@ pub async fn one_by_one(load: Arc<Load>, producer: usize, pause: Duration) -> u6
 
 /// Sends records in a stream without waiting for answers, with a pause between them. Returns the number of records.
 pub async fn streaming(load: Arc<Load>, producer: usize, pause: Duration) -> u64 {
-    let stream = Stream { load, producer, pause, answered: AtomicU64::new(0), next: AtomicU64::new(0) };
+    let id = register(&load, producer).await;
+    let stream = Stream { load, id, producer, pause, answered: AtomicU64::new(0), next: AtomicU64::new(0) };
     let mut turn = producer;
     while !(stream.load.is_stopped() && stream.answered.load(Relaxed) == stream.next.load(Relaxed)) {
         let opened = stream.load.client(turn, IN_FLIGHT_MAX).produce_stream().await;
@@ -62,6 +61,7 @@ pub async fn streaming(load: Arc<Load>, producer: usize, pause: Duration) -> u64
 
 struct Stream {
     load: Arc<Load>,
+    id: u64,
     producer: usize,
     pause: Duration,
     /// Sequences before this one are acknowledged.
@@ -87,7 +87,7 @@ impl Stream {
             // Count the record before it is sent, because the answer may come before `send_if` returns.
             self.next.fetch_max(sequence + 1, Relaxed);
             begun.lock().unwrap().push_back(Instant::now());
-            sender.send_if(vec![record(&self.load, value)], &conditions(value)).await?;
+            sender.send_if(vec![record(&self.load, value)], &conditions(self.id, value)).await?;
             sequence += 1;
         }
     }
@@ -113,8 +113,18 @@ fn record(load: &Load, value: Value) -> Record {
     Record { value: bytes.into(), ..Record::default() }
 }
 
-fn conditions(value: Value) -> Conditions {
-    let id = format!("producer {}", value.producer);
-    let producer = Some(ProducerSequence { id, sequence: value.sequence, ..ProducerSequence::default() });
+/// The producers register before the first fault.
+async fn register(load: &Load, producer: usize) -> u64 {
+    loop {
+        match load.client(producer, 1).register_producer().await {
+            Ok(id) => return id,
+            Err(error) => load.failed(&format!("producer {producer}"), &error),
+        }
+        tokio::time::sleep(TRY_AGAIN_AFTER).await;
+    }
+}
+
+fn conditions(id: u64, value: Value) -> Conditions {
+    let producer = Some(ProducerSequence::new(id, 0, value.sequence).unwrap());
     Conditions { producer, ..Conditions::default() }
 }

@@ -114,7 +114,7 @@ impl Trial {
         history.acked = self.load.acks().iter().map(|ack| (ack.offset, ack.value)).collect();
         // What was written and not asked for is found, too: up to the log's own end.
         let leader = self.load.client(self.cluster.leader(), 1);
-        let end = runtime.block_on(leader.describe()).unwrap().next_offset;
+        let end = runtime.block_on(leader.info()).unwrap().partitions[0].next_offset;
         self.load.ends_at(end);
         for (number, tail) in self.tails.drain(..).enumerate() {
             let seen = runtime.block_on(async { tokio::time::timeout(READ_MAX, tail).await });

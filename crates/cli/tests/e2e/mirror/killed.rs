@@ -1,10 +1,10 @@
 //! Kills the mirror and nodes on both sides. In the end both logs have the same records.
 
-use super::side::{Side, as_mirrored, within, without_place};
+use super::side::{Side, read_all, within, without_place};
 use crate::cluster::signal;
 use crate::node::{SOON, must, seedlog, text};
 use crate::process::Process;
-use seedlog_client::{Delivery, Header, ProducerOptions, Record};
+use seedlog_client::{Cluster, Compression, Delivery, Header, ProducerOptions, Record, partition_of_key};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,11 +14,11 @@ use tokio::task::JoinHandle;
 const ROUNDS: usize = 2;
 
 /// A running `seedlog mirror`.
-struct Mirror(Process);
+pub struct Mirror(pub Process);
 
 impl Mirror {
-    fn start(from: &Side, to: &Side) -> Mirror {
-        Mirror(Process::start("mirror", &mut seedlog(&["mirror", "--from", &from.addr(), "--addr", &to.addr()])))
+    pub fn start(from: &str, to: &str) -> Mirror {
+        Mirror(Process::start("mirror", &mut seedlog(&["mirror", "--from", from, "--addr", to])))
     }
 
     /// Sends SIGKILL.
@@ -49,16 +49,20 @@ fn record(nth: u64) -> Record {
 fn load(runtime: &Runtime, source: &Side, stop: Arc<AtomicBool>) -> JoinHandle<u64> {
     let producer = {
         let _inside = runtime.enter();
-        source.client().producer(ProducerOptions::default())
+        source
+            .client()
+            .topic("orders")
+            .producer(ProducerOptions { compression: Compression::Lz4, ..ProducerOptions::default() })
     };
     runtime.spawn(async move {
         let (mut count, mut deliveries): (u64, Vec<Delivery>) = (0, Vec::new());
         while !stop.load(Ordering::Relaxed) {
-            for _ in 0..10 {
+            for _ in 0..30 {
                 deliveries.push(producer.send(record(count)).await.unwrap());
                 count += 1;
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            // The mirror keeps the batches, so it can catch up only if the destination takes more of them than this.
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
         for delivery in deliveries {
             delivery.await.unwrap();
@@ -70,22 +74,24 @@ fn load(runtime: &Runtime, source: &Side, stop: Arc<AtomicBool>) -> JoinHandle<u
 #[test]
 fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     let (mut source, mut destination) = (Side::start("source"), Side::start("destination"));
+    must(&["topic", "create", "orders", "--partitions", "3", "--addr", &source.addr()], b"");
     let runtime = Runtime::new().unwrap();
     let stop = Arc::new(AtomicBool::new(false));
     let loading = load(&runtime, &source, stop.clone());
     let (from, to) = {
         let _inside = runtime.enter();
-        (source.client(), destination.client())
+        (source.client().topic("orders"), destination.client().topic("orders"))
+    };
+    let records = |topic: &Cluster| {
+        runtime.block_on(topic.info()).map(|topic| topic.partitions.iter().map(|it| it.next_offset).sum::<u64>())
     };
     // Copy all present records of the source.
     let caught_up = || {
-        let end = runtime.block_on(from.next_offset()).unwrap();
-        within(SOON, "the destination has what the source had", || {
-            runtime.block_on(to.next_offset()).is_ok_and(|next| next >= end)
-        });
+        let end = records(&from).unwrap();
+        within(SOON, "the destination has what the source had", || records(&to).is_ok_and(|next| next >= end));
     };
 
-    let mut mirror = Mirror::start(&source, &destination);
+    let mut mirror = Mirror::start(&source.addr(), &destination.addr());
     caught_up();
     for _ in 0..ROUNDS {
         let killed = source.kill_leader();
@@ -97,7 +103,7 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
         destination.restart(killed);
 
         mirror.kill();
-        mirror = Mirror::start(&source, &destination);
+        mirror = Mirror::start(&source.addr(), &destination.addr());
         caught_up();
     }
     // Kill all three at the same time, with many records in flight.
@@ -105,7 +111,7 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     mirror.kill();
     source.restart(killed.0);
     destination.restart(killed.1);
-    mirror = Mirror::start(&source, &destination);
+    mirror = Mirror::start(&source.addr(), &destination.addr());
     caught_up();
 
     stop.store(true, Ordering::Relaxed);
@@ -114,15 +120,16 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     let summary =
         must(&["mirror", "--from", &source.addr(), "--addr", &destination.addr(), "--once", "--output", "json"], b"");
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap();
-    assert_eq!((&summary["lag"], &summary["position"]), (&0.into(), &count.into()), "{summary}");
+    assert_eq!(summary["lag"], 0, "{summary}");
 
-    let (there, here) = runtime.block_on(async { (source.read_all().await, destination.read_all().await) });
-    let source_id = runtime.block_on(source.cluster_id());
-    let made: Vec<Record> = (0..count).map(record).collect();
-    let sent: Vec<Record> =
-        there.iter().cloned().map(|it| Record { offset: 0, term: 0, append_time_ms: 0, ..it }).collect();
-    assert!(sent == made, "the source has {} records, {count} were sent", sent.len());
-    assert!(without_place(here) == as_mirrored(&there, &source_id), "the logs differ");
+    for partition in 0..3 {
+        let [there, here] =
+            [&from, &to].map(|topic| without_place(runtime.block_on(read_all(&topic.partition(partition)))));
+        let made = (0..count).map(record).filter(|it| partition_of_key(it.key.as_ref().unwrap(), 3) == partition);
+        let made: Vec<Record> = made.zip(0..).map(|(record, offset)| Record { partition, offset, ..record }).collect();
+        assert!(there == made, "the source has {} records, {} were sent", there.len(), made.len());
+        assert!(here == there, "the logs differ");
+    }
 
     let status = must(&["mirror", "--from", &source.addr(), "--addr", &destination.addr(), "--status"], b"");
     assert!(text(&status).contains("lag           0 records\n"), "{}", text(&status));

@@ -1,8 +1,8 @@
-//! Copies that a mirror refuses, with its errors, and how it continues after the destination has forgotten it.
+//! Which topics a mirror copies, and the copies that it refuses.
 
-use super::side::{as_mirrored, produce, read_all, without_place};
-use crate::node::{Node, must, run, text};
-use seedlog_client::{Cluster, Conditions, ProducerSequence, Record};
+use super::killed::Mirror;
+use super::side::{produce, within};
+use crate::node::{Node, SOON, must, run, text};
 use serde_json::{Value, json};
 
 fn mirror<'a>(from: &'a Node, to: &'a Node, more: &[&'a str]) -> Vec<&'a str> {
@@ -29,53 +29,103 @@ fn values(node: &Node) -> String {
     text(&must(&["consume", "--addr", &node.rpc], b""))
 }
 
-#[test]
-fn a_cluster_is_not_mirrored_into_itself_nor_its_records_back_to_where_they_are_from() {
-    let (a, b, c) = (Node::start_with(&[]), Node::start_with(&[]), Node::start_with(&[]));
-    produce(&a.rpc, &["a0", "a1"]);
-    assert!(refusal(&a, &a, &[]).contains("source and destination are the same cluster"));
+/// Runs a command, whose words are separated by spaces.
+fn at(node: &Node, command: &str) -> String {
+    text(&must(&command.split(' ').chain(["--addr", &node.rpc]).collect::<Vec<_>>(), b""))
+}
 
+#[track_caller]
+fn has(said: &str, wanted: &str) {
+    assert!(said.contains(wanted), "{said}");
+}
+
+#[test]
+fn only_the_mirror_writes_to_a_copy_and_it_writes_to_no_other_topic() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    at(&a, "produce -t orders -m a0");
+    has(&refusal(&a, &a, &[]), "source and destination are the same cluster");
+    has(&refusal(&a, &b, &["-t", "order"]), "there is no topic \"order\"");
     produce(&b.rpc, &["b0"]);
     once(&a, &b, &[]);
-    assert_eq!(values(&b), "b0\na0\na1\n");
-    let back = refusal(&b, &a, &[]);
-    assert!(back.contains("between offset 0 and 2") && back.contains("start at 3"), "{back}");
-    assert!(refusal(&b, &a, &["--start-at", "2"]).contains("between offset 2 and 2"));
-    assert_eq!(values(&a), "a0\na1\n", "nothing came back");
+    has(&refusal(&b, &a, &[]), "the mirror would copy it back");
+    has(&text(&run(&["produce", "-t", "orders", "--addr", &b.rpc], b"x").stderr), "only a mirror writes");
 
-    // The records that were written to b may be copied to a, but not back to b.
-    produce(&b.rpc, &["b3"]);
-    once(&b, &a, &["--start-at", "3"]);
-    assert_eq!(values(&a), "a0\na1\nb3\n");
-    let home = refusal(&a, &b, &[]);
-    assert!(home.contains("has copies of records of the destination"), "{home}");
+    produce(&a.rpc, &["a0", "a1"]);
+    has(&refusal(&a, &b, &[]), "a topic \"default\" of its own");
+    at(&a, "produce -t orders -m a1");
+    once(&a, &b, &["-t", "orders"]);
+    at(&b, "topic set orders --writable");
+    has(&refusal(&a, &b, &["-t", "orders"]), "a topic \"orders\" of its own");
+    assert_eq!([values(&b), at(&b, "consume -t orders")], ["b0\n", "a0\na1\n"]);
+}
 
-    // A loop through a third cluster, which no two of the clusters can detect alone.
-    once(&b, &c, &[]);
-    let round = refusal(&c, &a, &[]);
-    assert!(round.contains("a loop: the record at offset 1 of the source is a copy"), "{round}");
-    assert!(round.contains("at offset 0"), "{round}");
-    assert_eq!(values(&a), "a0\na1\nb3\nb0\n", "up to there it was c's to give");
+#[test]
+fn a_running_mirror_copies_new_topics_and_partitions_and_stops_at_a_topic_that_was_created_again() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    let mut running = Mirror::start(&a.rpc, &b.rpc);
+    within(SOON, "the mirror runs", || running.0.log.read().contains("mirroring"));
+    at(&a, "produce -t orders -m first");
+    within(SOON, "the topic is copied", || status(&a, &b)["lag"] == 0);
+    at(&a, "topic set orders --partitions 2");
+    at(&a, "produce -t orders -p 1 -m second");
+    within(SOON, "the partition is copied", || status(&a, &b)["lag"] == 0);
+    at(&a, "topic delete orders --yes");
+    within(SOON, "the mirror warns", || running.0.log.read().contains("the destination keeps its copy"));
+    at(&a, "produce -t orders -m other -m records");
+    within(SOON, "the mirror ends", || running.0.child.try_wait().unwrap().is_some());
+    has(&running.0.log.read(), "created it again");
+    assert_eq!(at(&b, "consume -t orders"), "first\nsecond\n");
+    at(&b, "topic delete orders --yes");
+    once(&a, &b, &[]);
+    assert_eq!(at(&b, "consume -t orders"), "other\nrecords\n");
+}
+
+#[test]
+fn a_restored_source_is_followed_only_if_it_has_the_last_copied_record() {
+    let (a, b, dir) = (Node::start_with(&[]), Node::start_with(&[]), tempfile::tempdir().unwrap());
+    let restored = |name: &str| {
+        let [backup, data] = ["backup", name].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
+        must(&["backup", "create", &backup, "--addr", &a.rpc], b"");
+        must(&["backup", "restore", &backup, &data], b"");
+        Node::agent(&["--data-dir", &data], &[])
+    };
+    produce(&a.rpc, &["a0"]);
+    let older = restored("older");
+    produce(&a.rpc, &["a1"]);
+    once(&a, &b, &[]);
+    has(&refusal(&older, &b, &[]), "is 2 at the destination and only 1 at the source");
+    produce(&older.rpc, &["x1", "x2"]);
+    has(&refusal(&older, &b, &[]), "different records at offset 1");
+    at(&older, "topic trim default 2 --yes");
+    has(&refusal(&older, &b, &[]), "nothing shows that this source continues it");
+
+    let whole = restored("whole");
+    produce(&whole.rpc, &["a2"]);
+    once(&whole, &b, &[]);
+    assert_eq!(values(&b), "a0\na1\na2\n");
 }
 
 #[test]
 fn records_trimmed_before_they_were_copied_are_skipped_only_if_that_is_allowed() {
     let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
     produce(&a.rpc, &["a0", "a1", "a2"]);
+    at(&a, "topic trim default 1 --yes");
     once(&a, &b, &[]);
     produce(&a.rpc, &["a3", "a4", "a5"]);
     must(&["topic", "trim", "default", "5", "--yes", "--addr", &a.rpc], b"");
-    assert_eq!(status(&a, &b)["trimmed"], json!([3, 5]));
+    assert_eq!(status(&a, &b)["partitions"][0]["trimmed"], json!([3, 5]));
     let trimmed = refusal(&a, &b, &[]);
-    assert!(trimmed.contains("has deleted offsets 3..5 before they were copied"), "{trimmed}");
+    assert!(trimmed.contains("has deleted the offsets 3..5 of \"default\""), "{trimmed}");
     assert!(trimmed.contains("--skip-trimmed"), "{trimmed}");
-    assert_eq!(values(&b), "a0\na1\na2\n");
+    let unasked = run(&mirror(&a, &b, &["--once", "--skip-trimmed"]), b"");
+    has(&text(&unasked.stderr), "nothing was deleted: to delete 2 records of the destination");
+    assert_eq!(at(&b, "consume --format %o=%s,"), "1=a1,2=a2,");
 
-    let skipping = run(&mirror(&a, &b, &["--once", "--skip-trimmed"]), b"");
+    let skipping = run(&mirror(&a, &b, &["--once", "--skip-trimmed", "--yes"]), b"");
     assert_eq!(skipping.status.code(), Some(0));
-    assert!(text(&skipping.stderr).contains("skipped offsets 3..5"), "{}", text(&skipping.stderr));
-    assert_eq!(values(&b), "a0\na1\na2\na5\n");
-    assert_eq!((&status(&a, &b)["trimmed"], &status(&a, &b)["lag"]), (&Value::Null, &json!(0)));
+    assert!(text(&skipping.stderr).contains("skipping offsets 3..5"), "{}", text(&skipping.stderr));
+    assert_eq!(at(&b, "consume --format %o=%s,"), "5=a5,");
+    assert_eq!((&status(&a, &b)["partitions"][0]["trimmed"], &status(&a, &b)["lag"]), (&Value::Null, &json!(0)));
 }
 
 #[test]
@@ -87,50 +137,7 @@ fn a_record_that_the_destination_does_not_take_ends_it_there_and_nothing_behind_
     let b = Node::agent(&small, &[]);
     produce(&a.rpc, &["a0", &"x".repeat(2000), "a2"]);
     let refused = refusal(&a, &b, &[]);
-    assert!(refused.contains("the record at offset 1 of the source: "), "{refused}");
+    assert!(refused.contains("the record at offset 1 of \"default\", partition 0: "), "{refused}");
     assert!(refused.contains("2000 bytes, the limit is 1024"), "{refused}");
     assert_eq!(values(&b), "a0\n");
-}
-
-#[test]
-fn a_mirror_that_was_forgotten_finds_out_from_its_copies_where_it_was() {
-    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
-    let line = r#"{"value":"YTA=","key":"aw==","headers":[{"name":"h","value":"dg=="}],"timestamp_ms":-5,"type":3}"#;
-    must(&["produce", "--json", "--addr", &a.rpc], format!("{line}\n{line}\n").as_bytes());
-    once(&a, &b, &[]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (there, here) = runtime.block_on(async {
-        let cluster = Cluster::connect([&b.rpc]).unwrap();
-        // As many producers as the log remembers.
-        for number in 0..1000 {
-            let producer = Some(ProducerSequence { id: format!("p{number}"), ..ProducerSequence::default() });
-            let conditions = Conditions { producer, ..Conditions::default() };
-            cluster.produce_if(vec![Record::default()], &conditions).await.unwrap();
-        }
-        (read_all(&Cluster::connect([&a.rpc]).unwrap()).await, read_all(&cluster).await)
-    });
-    let source_id = status(&a, &b)["source_id"].as_str().unwrap().to_owned();
-    assert_eq!(without_place(here)[..2], as_mirrored(&there, &source_id));
-    assert_eq!(status(&a, &b)["position"], 2);
-    produce(&a.rpc, &["a2"]);
-    once(&a, &b, &[]);
-    assert!(values(&b).ends_with("\n\na2\n"), "once");
-
-    // If the copied records are also deleted, the mirror does not guess its position.
-    runtime.block_on(async {
-        let cluster = Cluster::connect([&b.rpc]).unwrap();
-        let known_end = cluster.next_offset().await.unwrap();
-        for number in 0..1000 {
-            let producer =
-                Some(ProducerSequence { id: format!("q{number}"), known_end, ..ProducerSequence::default() });
-            let conditions = Conditions { producer, ..Conditions::default() };
-            cluster.produce_if(vec![Record::default()], &conditions).await.unwrap();
-        }
-    });
-    must(&["topic", "trim", "default", "1500", "--yes", "--addr", &b.rpc], b"");
-    let lost = refusal(&a, &b, &[]);
-    assert!(lost.contains("cannot find out how far the copy is") && lost.contains("--resume-at"), "{lost}");
-    produce(&a.rpc, &["a3"]);
-    once(&a, &b, &["--resume-at", "3"]);
-    assert!(values(&b).ends_with("\n\na3\n") && !values(&b).contains("a2"));
 }

@@ -108,16 +108,6 @@ impl Side {
             .collect();
         self.spawn(node, &["--start-join-addrs", &others.join(",")]);
     }
-
-    /// The id of the cluster.
-    pub async fn cluster_id(&self) -> String {
-        self.client().members().await.unwrap().servers[0].cluster_id.clone()
-    }
-
-    /// All records.
-    pub async fn read_all(&self) -> Vec<Record> {
-        read_all(&self.client()).await
-    }
 }
 
 impl Drop for Side {
@@ -147,19 +137,6 @@ pub async fn read_all(cluster: &Cluster) -> Vec<Record> {
         at = records.last().unwrap().offset + 1;
     }
     records
-}
-
-/// The records that a mirror must make of the records of the source, which has deleted none.
-pub fn as_mirrored(source: &[Record], source_id: &str) -> Vec<Record> {
-    let made = source.iter().map(|record| {
-        let origin = seedlog_client::Origin {
-            cluster_id: source_id.to_owned(),
-            offset: record.offset,
-            append_time_ms: record.append_time_ms,
-        };
-        Record { origins: vec![origin], term: 0, append_time_ms: 0, ..record.clone() }
-    });
-    made.collect()
 }
 
 /// The record without the fields that the destination sets, except the offset.

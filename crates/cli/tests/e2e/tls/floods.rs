@@ -87,7 +87,7 @@ async fn a_message_of_100_mib_is_refused_and_takes_no_memory() {
         assert_eq!(grpc(&channel(), method, message.clone()).await, "InvalidArgument", "{method}");
     }
     let body = String::from_utf8(message.to_vec()).unwrap();
-    assert_eq!(http(&channel(), "POST /v1/records", &body).await, (413, "InvalidArgument".to_owned()));
+    assert_eq!(http(&channel(), "POST /v1/topics/default/records", &body).await, (413, "InvalidArgument".to_owned()));
     let metrics = Metrics::of(&node.http).unwrap();
     for method in ["Produce", "ProduceStream", "Trim"] {
         let refused = format!("requests_total{{method=\"{method}\",code=\"INVALID_ARGUMENT\"}}");

@@ -5,6 +5,7 @@ mod floods;
 mod intruder;
 mod memory;
 mod noise;
+mod one_topic;
 pub mod raw;
 mod refusals;
 mod rejected;

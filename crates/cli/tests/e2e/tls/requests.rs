@@ -37,23 +37,31 @@ pub async fn grpc(channel: &Channel, method: &str, message: impl Into<Bytes>) ->
 
 /// Returns the status and the code in the body, with the same name as in gRPC.
 pub async fn http(channel: &Channel, route: &str, body: &str) -> (u16, String) {
+    let (status, text) = http_text(channel, route, body).await;
+    if status == 200 {
+        return (status, "Ok".to_owned());
+    }
+    let answer: serde_json::Value = serde_json::from_str(&text).unwrap();
+    (status, in_grpc(answer["error"]["code"].as_str().unwrap()))
+}
+
+/// Returns the status and the body. A stream of events has no end, so its text is empty.
+pub async fn http_text(channel: &Channel, route: &str, body: &str) -> (u16, String) {
     let (method, path) = route.split_once(' ').unwrap();
     let request = http::Request::builder().method(method).uri(path).body(Body::new(body.to_owned())).unwrap();
     let mut channel = channel.clone();
     poll_fn(|context| channel.poll_ready(context)).await.unwrap();
     let answer = channel.call(request).await.unwrap();
     let status = answer.status().as_u16();
-    if status == 200 {
-        // The body may be a stream without an end.
-        return (status, "Ok".to_owned());
+    if answer.headers()["content-type"] == "text/event-stream" {
+        return (status, String::new());
     }
     let mut body = pin!(answer.into_body());
     let mut whole = Vec::new();
     while let Some(frame) = poll_fn(|context| body.as_mut().poll_frame(context)).await {
         whole.extend_from_slice(&frame.unwrap().into_data().unwrap_or_default());
     }
-    let answer: serde_json::Value = serde_json::from_slice(&whole).unwrap();
-    (status, in_grpc(answer["error"]["code"].as_str().unwrap()))
+    (status, String::from_utf8(whole).unwrap())
 }
 
 /// `PERMISSION_DENIED` becomes `PermissionDenied`.

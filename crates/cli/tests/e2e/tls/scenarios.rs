@@ -40,8 +40,8 @@ async fn root_produces_and_consumes_and_nobody_else_does() {
         ];
         for (refused, action) in refused.iter().zip(["produce", "consume"]) {
             assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");
-            let (what, log) = ("does not allow \"nobody\" the action", "on the default log");
-            assert!([what, action, log].iter().all(|part| refused.message().contains(part)), "{refused:?}");
+            let (what, object) = ("does not allow \"nobody\" the action", "on any topic");
+            assert!([what, action, object].iter().all(|part| refused.message().contains(part)), "{refused:?}");
         }
 
         let without = ClientTls::load(ClientFiles { ca: certs.file("ca.pem"), own: None }).unwrap();

@@ -22,22 +22,38 @@ type Route = (&'static str, &'static str);
 /// The actions, the gRPC method with a message, and the HTTP routes that do the same.
 type Row = (&'static [&'static str], &'static str, &'static [u8], &'static [Route]);
 
-const TABLE: &[Row] = &[
+pub const TABLE: &[Row] = &[
     (
         PRODUCE,
         "log.v1.Log/Produce",
         b"\x0a\x04\x0a\x02hi",
-        &[("POST /v1/records", r#"{"record":{"value":"aGk="}}"#), ("POST /", r#"{"record":{"value":"aGk="}}"#)],
+        &[
+            ("POST /v1/topics/default/records", r#"{"record":{"value":"aGk="}}"#),
+            ("POST /", r#"{"record":{"value":"aGk="}}"#),
+        ],
     ),
     (PRODUCE, "log.v1.Log/ProduceStream", b"\x0a\x04\x0a\x02hi", &[]),
     // Offset 0 is trimmed, so that an answer could tell more than that it is refused.
-    (CONSUME, "log.v1.Log/Consume", b"", &[("GET /v1/records?offset=0", ""), ("GET /", r#"{"offset":0}"#)]),
-    (CONSUME, "log.v1.Log/ConsumeStream", b"", &[("GET /v1/tail?offset=0", "")]),
+    (
+        CONSUME,
+        "log.v1.Log/Consume",
+        b"",
+        &[("GET /v1/topics/default/records?offset=0", ""), ("GET /", r#"{"offset":0}"#)],
+    ),
+    (CONSUME, "log.v1.Log/ConsumeStream", b"", &[("GET /v1/topics/default/tail?offset=0", "")]),
     (ANY, "log.v1.Log/GetServers", b"", &[("GET /v1/servers", ""), ("GET /v1/activity", "")]),
-    (ANY, "log.v1.AdminService/Describe", b"", &[("GET /v1/describe", ""), ("GET /v1/retention", "")]),
-    (ADMIN, "log.v1.AdminService/Trim", b"\x10\x01", &[("POST /v1/trim", r#"{"first_offset":1}"#)]),
-    (ADMIN, "log.v1.AdminService/SetRetention", b"", &[("PUT /v1/retention", "{}")]),
-    (ADMIN, "log.v1.AdminService/Fence", b"\x12\x02\x08\x01", &[("PUT /v1/fence", r#"{"token":1}"#)]),
+    (PRODUCE, "log.v1.Log/RegisterProducer", b"", &[("POST /v1/producers", "")]),
+    (ANY, "log.v1.AdminService/ListTopics", b"", &[("GET /v1/topics", "")]),
+    (ANY, "log.v1.AdminService/DescribeTopic", b"", &[("GET /v1/topics/default", "")]),
+    // With `for_produce`.
+    (PRODUCE, "log.v1.AdminService/DescribeTopic", b"\x20\x01", &[]),
+    // With `mirror`, which needs two actions.
+    (&[], "log.v1.Log/Produce", b"\x60\x01", &[]),
+    (ADMIN, "log.v1.AdminService/Trim", b"\x10\x01", &[("POST /v1/topics/default/trim", r#"{"first_offset":1}"#)]),
+    (ADMIN, "log.v1.AdminService/CreateTopic", b"", &[("PUT /v1/topics/default", "{}")]),
+    (ADMIN, "log.v1.AdminService/SetTopic", b"", &[("PATCH /v1/topics/default", "{}")]),
+    (ADMIN, "log.v1.AdminService/DeleteTopic", b"", &[("DELETE /v1/topics/default", "")]),
+    (ADMIN, "log.v1.AdminService/ContinueAt", b"", &[]),
     (ADMIN, "log.v1.AdminService/RemoveServer", b"", &[("POST /v1/remove-server", r#"{"id":""}"#)]),
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),
@@ -64,8 +80,8 @@ const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
 ];
 
-/// Routes that show nothing of the log. Monitoring also reaches the last three without TLS.
-const FOR_EVERYONE: [&str; 4] = ["GET /v1/openapi.json", "GET /livez", "GET /readyz", "GET /metrics"];
+/// Routes that need no permission. Monitoring also reaches the last three without TLS.
+pub const FOR_EVERYONE: [&str; 4] = ["GET /v1/openapi.json", "GET /livez", "GET /readyz", "GET /metrics"];
 
 fn methods() -> BTreeSet<String> {
     let mut pool = DescriptorPool::new();
@@ -136,7 +152,7 @@ async fn each_method_and_route_needs_its_action_and_grpc_and_http_answer_alike()
     let listed = TABLE.iter().flat_map(|(_, _, _, routes)| routes.iter().map(without_query));
     let listed: BTreeSet<String> = listed.chain(FOR_EVERYONE.map(str::to_owned)).collect();
     let openapi = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/log/v1/openapi.json"));
-    assert_eq!(listed, routes(&openapi.unwrap()), "each route has a row");
+    assert_eq!(listed, routes(&openapi.unwrap().replace("{topic}", "default")), "each route has a row");
     for route in listed {
         let (method, path) = route.split_once(' ').unwrap();
         let answer = node.curl(method, path, "");

@@ -124,7 +124,7 @@ fn the_files_of_a_debug_dir_show_a_call_as_a_tree() {
     assert_eq!(node.terminate(), Some(0));
 
     let metrics = std::fs::read_to_string(debug.join("metrics-1.log")).unwrap();
-    assert!(metrics.starts_with("# time_ms ") && metrics.contains("\nseedlog_next_offset 1\n"), "{metrics}");
+    assert!(metrics.starts_with("# time_ms ") && metrics.contains("\nseedlog_kept_records 1\n"), "{metrics}");
     let traces = debug.join("traces-1.log");
     let written = std::fs::read_to_string(&traces).unwrap();
     assert!(!written.contains("secret") && !written.contains("hidden"), "{written}");

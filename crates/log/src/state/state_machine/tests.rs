@@ -1,57 +1,75 @@
 //! Tests of the fold. They write entries and outcomes as short words: `check("entries", "outcomes")`.
 
 use super::*;
-use crate::state::entry::EntryId;
-use bytes::Bytes;
+use crate::{BadTopic, Conditions, TopicChange};
+use seedlog_records::Batch;
 
-/// `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in this
-/// order: `+` allows a gap, `=7` expects offset 7, `#3` has the fencing token 3. `fence3` sets the token, and `fence3!`
-/// also requires one. `trim4` trims before offset 4.
-/// `count5` is a time count of 5 ms; `count5@0` began in term 0.
-/// `raise2` raises the feature level to 2; `raise2@0` was proposed in term 0. All entries are of term 1.
+/// Records: `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in
+/// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~` comes from a mirror.
+///
+/// Commands: `+p` registers the producer `p`. `new-a3` creates the topic `a` with three partitions, `grow4` gives a topic
+/// four, and `delete` deletes it. `fence3` sets the token, and `fence3!` also requires one. `mirrorX` sets the source of
+/// the mirror. `trim4` trims before offset 4, and `skip4` continues there. `count5` is a time count of 5 ms, and `raise2`
+/// raises the feature level to 2. With `@0` these two began in term 0; all entries are of term 1.
+///
+/// The last suffix `/2` names the partition or topic with the id 2 instead of 0.
 fn entry(index: u64, word: &str) -> Entry {
-    let id = EntryId { term: 1, index };
-    let command = |command: Command| Entry { id, kind: Kind::Command, time_ms: 0, payload: command.encode().into() };
-    if let Some(token) = word.strip_prefix("fence") {
-        let required = token.ends_with('!');
-        let token = token.trim_end_matches('!').parse().unwrap();
-        return command(Command::Fence(Fence { token, required }));
-    }
-    if let Some(ms) = word.strip_prefix("count") {
-        let (ms, term) = ms.split_once('@').unwrap_or((ms, "1"));
-        return command(Command::CountTime { term: term.parse().unwrap(), ms: ms.parse().unwrap() });
-    }
-    if let Some(level) = word.strip_prefix("raise") {
-        let (level, term) = level.split_once('@').unwrap_or((level, "1"));
-        let level = FeatureLevel(level.parse().unwrap());
-        return command(Command::RaiseLevel { term: term.parse().unwrap(), level });
-    }
-    if let Some(first_offset) = word.strip_prefix("trim") {
-        return command(Command::Trim { first_offset: first_offset.parse().unwrap() });
-    }
-    let (word, token) = word.split_once('#').map_or((word, None), |(word, token)| (word, token.parse().ok()));
-    let (word, offset) = word.split_once('=').map_or((word, None), |(word, offset)| (word, offset.parse().ok()));
-    let gap_allowed = word.ends_with('+');
-    let word = word.trim_end_matches('+');
-    let (producer, count) = match word.split_once('@') {
-        Some((id, place)) => {
-            let (sequence, count) = place.split_once(':').unwrap();
-            let id = Bytes::copy_from_slice(id.as_bytes());
-            let sequence = sequence.parse().unwrap();
-            (Some(ProducerSequence { id, sequence, gap_allowed, ..Default::default() }), count)
-        }
-        None => (None, word),
+    let (word, id) = suffix(word, '/');
+    let id = id.unwrap_or(0) as u32;
+    let (kind, payload) = match command(word, id) {
+        Some(command) => (Kind::Command, command.encode()),
+        None => (Kind::Records, append(word, id).encode()),
     };
-    let conditions = Conditions { producer, expected_offset: offset, fencing_token: token };
-    let batch = Append { conditions, ..vec![Bytes::new(); count.parse().unwrap()].into() };
-    Entry { id, kind: Kind::Records, time_ms: 0, payload: batch.encode().into() }
+    Entry { id: EntryId { term: 1, index }, kind, time_ms: 0, payload: payload.into() }
 }
 
+fn suffix(word: &str, sign: char) -> (&str, Option<u64>) {
+    word.split_once(sign).map_or((word, None), |(word, number)| (word, number.parse().ok()))
+}
+
+fn command(word: &str, id: u32) -> Option<Command> {
+    let verbs = ["+", "new-", "grow", "delete", "fence", "mirror", "trim", "skip", "count", "raise"];
+    let (verb, rest) = verbs.into_iter().find_map(|verb| Some((verb, word.strip_prefix(verb)?)))?;
+    let (rest, term) = suffix(rest, '@');
+    let (term, number) = (term.unwrap_or(1), rest.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or(0));
+    let (set, same) = (|change| Command::SetTopic { topic: id, change }, TopicChange::default());
+    let grown = TopicChange { partitions: Some(number as u32), ..TopicChange::default() };
+    Some(match verb {
+        "+" => Command::RegisterProducer { id: rest.as_bytes()[0].into() },
+        "new-" => Command::CreateTopic { name: rest[..1].to_owned(), settings: grown },
+        "grow" => set(grown),
+        "delete" => Command::DeleteTopic { topic: id },
+        "fence" => set(TopicChange { fencing_token: Some(number), token_required: Some(rest.ends_with('!')), ..same }),
+        "mirror" => set(TopicChange { mirror_of: Some(rest.to_owned()), ..same }),
+        "trim" => Command::Trim(vec![(id, number)]),
+        "skip" => Command::ContinueAt { partition: id, offset: number },
+        "count" => Command::CountTime { term, ms: number },
+        _ => Command::RaiseLevel { term, level: FeatureLevel(number as u32) },
+    })
+}
+
+fn append(word: &str, partition: u32) -> Append {
+    let mirror = word.ends_with('~');
+    let (word, fencing_token) = suffix(word.trim_end_matches('~'), '#');
+    let (word, expected_offset) = suffix(word, '=');
+    let (word, epoch) = suffix(word, '^');
+    let (word, count) = suffix(word, ':');
+    let (word, sequence) = suffix(word, '@');
+    let producer = sequence.map(|it| ProducerSequence::new(word.as_bytes()[0].into(), epoch.unwrap_or(0), it).unwrap());
+    let batch: Batch = (0..count.unwrap_or_else(|| word.parse().unwrap())).map(|_| "").collect();
+    let conditions = Conditions { expected_offset, fencing_token, mirror };
+    Append { partition, conditions, batch: batch.with_producer(producer) }
+}
+
+/// The producers `p` and `q` are registered.
 fn check(entries: &str, outcomes: &str) {
     let mut state = State::default();
     let mut given = Vec::new();
-    for (index, word) in entries.split(' ').enumerate() {
-        given.push(match state.apply(&entry(index as u64, word)).unwrap() {
+    for (index, word) in ["+p", "+q"].into_iter().chain(entries.split(' ')).enumerate() {
+        let before = state.clone();
+        let outcome = state.apply(&entry(index as u64, word)).unwrap();
+        assert!(state.topics.is_consistent() && (state == before || !matches!(outcome, Outcome::Refused(_))), "{word}");
+        given.push(match outcome {
             Outcome::Nothing => "nothing".to_owned(),
             Outcome::Appended { first_offset, .. } => format!("at{first_offset}"),
             Outcome::Repeated { first_offset, .. } => format!("again{first_offset}"),
@@ -59,14 +77,66 @@ fn check(entries: &str, outcomes: &str) {
             Outcome::Refused(Refusal::Fenced { current, .. }) => format!("fenced{current}"),
             Outcome::Refused(Refusal::SequenceTooOld { expected, .. }) => format!("old<{expected}"),
             Outcome::Refused(Refusal::SequenceGap { expected, .. }) => format!("gap>{expected}"),
-            Outcome::Refused(Refusal::ProducerForgotten { .. }) => "forgotten".to_owned(),
-            Outcome::Trimmed { first_offset } => format!("from{first_offset}"),
-            Outcome::Fenced(_) | Outcome::RetentionSet(_) => "set".to_owned(),
+            Outcome::Refused(other) => format!("{other:?}").replace("Topic(", "").split([' ', ')']).take(1).collect(),
+            Outcome::Trimmed(points) => points[0].map_or("gone".to_owned(), |point| format!("from{point}")),
+            Outcome::Topic(topic) if topic.id == 0 => "set".to_owned(),
+            Outcome::Topic(topic) => topic.partitions.iter().take(4).map(|it| format!("/{}", it.id)).collect(),
             Outcome::TimeCounted { ms } => format!("+{ms}"),
             Outcome::LevelRaised { level } => format!("level{level}"),
         });
     }
-    assert_eq!(given.join(" "), outcomes, "{entries}");
+    assert_eq!(given[2..].join(" "), outcomes, "{entries}");
+}
+
+#[test]
+fn each_partition_has_its_own_offsets_and_each_topic_its_own_fence() {
+    check("new-a2 3 1/1 2/2 1/1 trim1/2 trim0/1", "/1/2 at0 at0 at0 at1 from1 from0");
+    check("new-a2 fence5!/1 1 1/2 1#5/2", "/1/2 /1/2 at0 fenced5 at0");
+}
+
+#[test]
+fn a_late_entry_for_a_deleted_topic_does_not_reach_the_next_topic_of_its_name() {
+    check(
+        "new-a1 new-a1 p@0:1/1 delete/1 new-a1 p@1:1/1 trim9/1 delete/1 p@0:1/2",
+        "/1 TopicExists at0 /1 /2 UnknownTopic gone UnknownTopic at0",
+    );
+}
+
+#[test]
+fn partitions_only_grow_within_the_limit_and_the_default_topic_stays_as_it_is() {
+    check("new-a1 new-b1 grow3/1 grow2/1 new-c0", "/1 /2 /1/3/4 TooFewPartitions TooFewPartitions");
+    check("new-a10000 new-b1 grow4294967295/1", "/1/2/3/4 TooManyPartitions TooManyPartitions");
+    check("grow2 delete new-.1", "Default Default Name");
+}
+
+#[test]
+fn a_cluster_has_at_most_a_thousand_topics_beside_the_default_one() {
+    let mut topics = Topics::default();
+    let refused = (1..).find_map(|nth| Some((nth, topics.create(&nth.to_string(), TopicChange::default()).err()?)));
+    assert_eq!(refused, Some((1001, BadTopic::TooManyTopics { max: 1000 }.into())));
+}
+
+#[test]
+fn only_a_mirror_writes_a_mirrored_topic_and_may_move_its_end() {
+    check("1~ skip5 mirrorX 1 2~ mirror 1~ 1", "NotMirrored NotMirrored set Mirrored at0 set NotMirrored at2");
+    check("mirrorX 2~ skip2 trim0 skip1 skip7 trim0 1~", "set at0 nothing from0 next=2 nothing from7 at7");
+    check("mirrorX skip18446744073709551615", "set Offset");
+}
+
+#[test]
+fn a_producer_is_registered_once_and_starts_at_sequence_0_in_each_partition() {
+    check("r@0:1 +r +r r@1:1 r@2147483647:1 r@0:1", "ProducerForgotten nothing ProducerExists gap>0 gap>0 at0");
+    check("new-a1 1/1 p@0:1 p@1:1/1 p@0:1/1 p@0:1/1", "/1 at0 at0 gap>0 at1 again1");
+}
+
+#[test]
+fn a_higher_epoch_starts_at_0_and_ends_the_lower_one_only_in_its_partition() {
+    check("new-a1 p@0:1 p@0:1/1 p@1:1^1 p@0:1^1 p@1:1 p@1:1/1", "/1 at0 at0 gap>0 at1 EpochTooOld at1");
+}
+
+#[test]
+fn the_last_five_batches_are_known() {
+    check("p@0:1 p@1:1 p@2:1 p@3:1 p@4:1 p@5:1 p@1:1 p@0:1", "at0 at1 at2 at3 at4 at5 again1 old<6");
 }
 
 #[test]
@@ -77,7 +147,7 @@ fn a_batch_is_appended_once_however_often_it_is_sent() {
 
 #[test]
 fn a_gap_and_a_batch_that_was_cut_otherwise_are_refused_and_take_no_offset() {
-    check("p@7:2 p@10:1 p@10:1+ p@8:1 p@7:1 1", "at0 gap>9 at2 old<11 old<11 at3");
+    check("p@0:2 p@3:1 p@1:1 p@0:1 p@0:3 1", "at0 gap>2 old<2 old<2 old<2 at2");
 }
 
 #[test]
@@ -101,7 +171,7 @@ fn an_older_token_is_refused_and_no_token_only_if_one_is_required() {
 #[test]
 fn a_refused_batch_leaves_its_producer_as_it_was() {
     check("p@0:1 p@1:1=0 p@1:1", "at0 next=1 at1");
-    check("fence2 p@0:1#1 p@5:1", "set fenced2 at0");
+    check("fence2 p@0:1#1 p@0:1", "set fenced2 at0");
 }
 
 #[test]
@@ -116,5 +186,5 @@ fn a_time_count_that_began_in_another_term_is_void() {
 
 #[test]
 fn a_feature_level_never_goes_down_and_only_the_leader_that_asked_the_members_raises_it() {
-    check("raise2 raise1 raise3@0 raise3", "level2 level2 nothing level3");
+    check("raise7 raise1 raise8@0 raise8", "level7 level7 nothing level8");
 }

@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::{
-    Append, BATCHES_MAX, Checkpoint, Conditions, EntryId, FeatureLevel, Identity, Kind, PRODUCER_ID_BYTES_MAX,
-    ProducerSequence, producers_max,
+    Append, Checkpoint, Command, EntryId, FeatureLevel, Identity, Kind, PARTITIONS_MAX, ProducerSequence, TOPICS_MAX,
+    TopicChange,
 };
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use std::collections::BTreeMap;
@@ -90,19 +90,28 @@ fn the_largest_checkpoint_fits_into_a_message() {
     };
     let membership = types::encode_membership(&Membership::from((0..100).map(peer).collect::<BTreeMap<_, _>>()));
     let mut checkpoint = Checkpoint { membership, ..Checkpoint::default() };
-    for sequence in 0..BATCHES_MAX as u64 {
-        for number in 0..2 * producers_max() {
-            let id = format!("{number:0PRODUCER_ID_BYTES_MAX$}").into();
-            // Named and generated ids have a table each.
-            let generated = number % 2 == 1;
-            let producer = Some(ProducerSequence { id, sequence, generated, ..ProducerSequence::default() });
-            let conditions = Conditions { producer, ..Conditions::default() };
-            let payload = Append { conditions, ..vec![Bytes::new()].into() }.encode();
-            let id = EntryId { term: 1, index: checkpoint.next_index() };
-            checkpoint.apply(&Entry { id, kind: Kind::Records, time_ms: 0, payload: payload.into() }).unwrap();
+    let mut apply = |kind, payload: Bytes| {
+        let id = EntryId { term: 1, index: checkpoint.next_index().max(1 << 60) };
+        checkpoint.apply(&Entry { id, kind, time_ms: u64::MAX, payload: payload.into() }).unwrap()
+    };
+    for number in 0..TOPICS_MAX {
+        let (partitions, mirror_of) = (Some((PARTITIONS_MAX / TOPICS_MAX) as u32), Some("m".repeat(64)));
+        let settings = TopicChange { partitions, mirror_of, ..TopicChange::default() };
+        apply(Kind::Command, Command::CreateTopic { name: format!("{number:0249}"), settings }.encode());
+    }
+    for number in 0..2 * PARTITIONS_MAX as u32 {
+        let (id, partition) = ((1 << 62) + u64::from(number), 1 + number / 2);
+        apply(Kind::Command, Command::RegisterProducer { id }.encode());
+        apply(Kind::Command, Command::ContinueAt { partition, offset: 1 << 60 }.encode());
+        for sequence in 0..5 {
+            let mut append = Append { partition, ..vec![Bytes::new()].into() };
+            append.conditions.mirror = true;
+            append.batch = append.batch.with_producer(Some(ProducerSequence { id, epoch: 0, sequence }));
+            apply(Kind::Records, append.encode());
         }
     }
-    assert_eq!(checkpoint.state.producers.len(), producers_max());
+    assert_eq!(checkpoint.state.appended_records, 10 * PARTITIONS_MAX as u64);
+    assert!(checkpoint.state.producers.len() < 2 * PARTITIONS_MAX, "the producers have filled their budget");
     let request = v1::InstallSnapshotRequest {
         route: route(),
         leader: Some(v1::Ballot { term: u64::MAX, node_id: u64::MAX, committed: true }),

@@ -104,7 +104,7 @@ fn records(term: u64, index: u64) -> RaftEntry {
 }
 
 fn trim(index: u64, first_offset: u64) -> RaftEntry {
-    let payload = seedlog_log::Command::Trim { first_offset }.encode();
+    let payload = seedlog_log::Command::Trim(vec![(0, first_offset)]).encode();
     let proposal = Proposal::new(true, 0, payload.into());
     RaftEntry::new(types::log_id(EntryId { term: 1, index }), Payload::Normal(proposal))
 }
@@ -209,13 +209,14 @@ async fn a_snapshot_is_the_segment_boundary_below_the_trim_point_and_never_goes_
 
     apply(&mut state_machine, [trim(30, 20)]).await;
     append(&mut store, [trim(30, 20)]).await;
-    let chosen = store.checkpoint_for_trim(20, 30).await.unwrap().unwrap();
+    let topics = state_machine.shared_state().lock().unwrap().state.topics.clone();
+    let chosen = store.checkpoint_for_trim(&topics, 30).await.unwrap().unwrap();
     state_machine.current_snapshot().advance(chosen);
     state_machine.current_snapshot().advance(seedlog_log::Checkpoint::default());
     let built = state_machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let last = built.meta.last_log_id.unwrap();
     assert!((1..20).contains(&last.index), "{last}");
-    assert_eq!(built.snapshot.state.next_offset, last.index + 1);
+    assert_eq!(built.snapshot.state.appended_records, last.index + 1);
     store.purge(last).await.unwrap();
     store.freed(last.index).await;
 

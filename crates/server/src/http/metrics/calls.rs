@@ -28,8 +28,4 @@ pub fn add(page: &mut Page, service: &Service) {
     page.byte_counter("consumed", "Bytes of the records that this node read for clients", bytes);
     page.counts("produce_batch_records", "Records in a produce request", traffic.batch_records.now());
     page.counter("dropped_spans", "Spans of traces that reached no collector", service.monitor().tracer().dropped());
-    let (tails, lag) = traffic.tails(service.monitor().status().next_offset);
-    page.gauge("tails", "Open tails: consume streams and /v1/tail", tails);
-    let help = "How many records the slowest tail is behind the end of the log. 0 without tails";
-    page.gauge("slowest_tail_lag_records", help, lag);
 }

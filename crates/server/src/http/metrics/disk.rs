@@ -9,12 +9,18 @@ use std::time::Duration;
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
 pub async fn add(page: &mut Page, node: &Monitor) {
+    let live_bytes = node.topics().iter().flat_map(|topic| &topic.partitions).map(|it| it.kept_bytes).sum();
+    page.bytes("live", "The size of the records that all topics have now. An estimate after a trim", live_bytes);
+    let help = "Deleted records that take space because other records share their segments. 0 while this is little";
+    page.bytes("held_back", help, node.held_back().map_or(0, |held| held.bytes));
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
     let is_stalled = matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }));
     page.flag("disk_stalled", "Whether the disk has not finished a write for some seconds", is_stalled);
     // A stalled disk may not answer, and each look would wait on a thread of its own.
     if !is_stalled && let Ok(Ok(disk)) = clock::timeout(LOOK_MAX, node.disk_use()).await {
+        let help = "The rest of the store files: deleted records, commands, refused batches and pre-written space";
+        page.bytes("dead", help, disk.bytes.saturating_sub(live_bytes));
         add_disk_use(page, disk);
     }
 

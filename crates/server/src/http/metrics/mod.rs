@@ -3,8 +3,8 @@
 //! Each scrape builds a new [`Page`] from the node's current numbers. A number that the node does not know yet is left
 //! out. Counters begin at 0 when the node opens its ports.
 //!
-//! To add a metric, add a line to the file of its topic, and its name to the lists in the tests. `page.rs` has the kinds
-//! of metrics, and `format.rs` the two text formats.
+//! To add a metric, add a line to the file of its subject, and its name to the lists in the tests. `page.rs` has the
+//! kinds of metrics, and `format.rs` the two text formats.
 
 mod calls;
 mod connections;
@@ -15,6 +15,7 @@ mod raft;
 mod repair;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 use super::health;
 use crate::endpoints::Stage;
@@ -25,6 +26,7 @@ use axum::response::Response;
 pub use format::Format;
 use page::Page;
 use seedlog_raft::RepairCounters;
+pub use topics::of_partitions;
 
 /// The metrics of a node that serves.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
@@ -36,6 +38,8 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     raft::add_gossip(&mut page, &service.heard());
     calls::add(&mut page, service);
     disk::add(&mut page, node).await;
+    // These series can be many, so no scrape holds them while waiting for the disk.
+    topics::add(&mut page, service);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     if let Some(acl) = service.acl() {

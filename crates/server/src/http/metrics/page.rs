@@ -51,6 +51,8 @@ impl EncodeMetric for Samples {
                 (MetricType::Counter, Value::Number(number)) => {
                     encoder.encode_counter::<NoLabelSet, _, f64>(number, None)
                 }
+                // The library refuses larger whole numbers.
+                (_, Value::Count(count)) if *count >= i64::MAX as u64 => encoder.encode_gauge(&(*count as f64)),
                 (_, Value::Count(count)) => encoder.encode_gauge(count),
                 (_, Value::Number(number)) => encoder.encode_gauge(number),
                 (_, Value::Distribution(values)) => {
@@ -92,6 +94,13 @@ impl Page {
     /// One gauge for each value of a label.
     pub fn gauges(&mut self, name: &str, help: &str, label: &'static str, values: Vec<(String, u64)>) {
         self.own.register(name, help, by(MetricType::Gauge, label, values));
+    }
+
+    /// One gauge for each partition of `topic`. The `values` begin with partition 0.
+    pub fn partition_gauges(&mut self, name: &str, help: &str, topic: &str, values: impl Iterator<Item = u64>) {
+        let labels = |number: usize| vec![("topic", topic.to_owned()), ("partition", number.to_string())];
+        let samples = values.enumerate().map(|(number, value)| (labels(number), Value::Count(value))).collect();
+        self.own.register(name, help, Samples { kind: MetricType::Gauge, samples });
     }
 
     /// The name ends in `_bytes`.

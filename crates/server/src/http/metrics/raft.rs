@@ -42,8 +42,9 @@ fn add_position(page: &mut Page, status: &Status) {
             page.gauge(name, help, index);
         }
     }
-    page.gauge("first_offset", "The offset of the first record in the log", status.first_offset);
-    page.gauge("next_offset", "The offset of the next record, as far as the node has applied", status.next_offset);
+    page.gauge("kept_records", "Records that all topics have now", status.kept_records);
+    let help = "Records that the cluster has ever appended, as far as the node has applied";
+    page.counter("appended_records", help, status.appended_records);
 }
 
 fn add_peers(page: &mut Page, status: &Status, is_reachable: impl Fn(u64) -> bool) {

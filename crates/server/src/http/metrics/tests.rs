@@ -1,4 +1,5 @@
 use super::connections::VERSION;
+use super::topics::NAMED_MAX;
 use crate::call::{Call, Method};
 use crate::endpoints::{Endpoints, Stage};
 use crate::http::answer::tests::text;
@@ -10,6 +11,7 @@ use crate::stopping::Stopping;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header;
+use seedlog_log::TopicChange;
 use seedlog_raft::{Node, NodeConfig};
 use seedlog_runtime::disk::{Disk as _, SimDisk};
 use seedlog_trace::{Sampling, TRACEPARENT, Tracer};
@@ -45,15 +47,27 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 40] = [
+const WITH_A_LOG: [(&str, &str); 52] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
     ("seedlog_last_index", "gauge"),
     ("seedlog_committed_index", "gauge"),
     ("seedlog_applied_index", "gauge"),
-    ("seedlog_first_offset", "gauge"),
-    ("seedlog_next_offset", "gauge"),
+    ("seedlog_kept_records", "gauge"),
+    ("seedlog_appended_records", "counter"),
+    ("seedlog_topics", "gauge"),
+    ("seedlog_partitions", "gauge"),
+    ("seedlog_producers", "gauge"),
+    ("seedlog_live_bytes", "gauge"),
+    ("seedlog_dead_bytes", "gauge"),
+    ("seedlog_held_back_bytes", "gauge"),
+    ("seedlog_topic_partitions", "gauge"),
+    ("seedlog_topic_kept_records", "gauge"),
+    ("seedlog_topic_kept_bytes", "gauge"),
+    ("seedlog_topic_appended_records", "counter"),
+    ("seedlog_topic_appended_bytes", "counter"),
+    ("seedlog_topic_tail_lag_records", "gauge"),
     ("seedlog_in_flight_bytes", "gauge"),
     ("seedlog_leader_changes", "counter"),
     ("seedlog_quorum_reachable", "gauge"),
@@ -106,7 +120,7 @@ async fn serving_from(disk: &SimDisk) -> Service {
     config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;
     let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config).await.unwrap();
     node.monitor().ready().await.unwrap();
-    node.partition().produce(vec!["a record".into()]).await.unwrap();
+    node.default_partition().produce(vec!["a record".into()]).await.unwrap();
     let (rpc_addr, stopping) = ("127.0.0.1:8400".to_owned(), Stopping::default());
     Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(Heard::default), None)
 }
@@ -183,8 +197,8 @@ async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
         ("seedlog_last_index", status.last_index.unwrap()),
         ("seedlog_committed_index", status.committed_index.unwrap()),
         ("seedlog_applied_index", status.applied_index.unwrap()),
-        ("seedlog_first_offset", 0),
-        ("seedlog_next_offset", 1),
+        ("seedlog_kept_records", 1),
+        ("seedlog_appended_records_total", 1),
         ("seedlog_in_flight_bytes", 0),
         ("seedlog_disk_stalled", 0),
         ("seedlog_tail_lost", 0),
@@ -204,7 +218,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     let disk = SimDisk::new(1);
     let service = serving_from(&disk).await;
     for _ in 0..3 {
-        service.open_cluster().unwrap().partition().produce(vec![vec![0; 3000].into()]).await.unwrap();
+        service.open_cluster().unwrap().default_partition().produce(vec![vec![0; 3000].into()]).await.unwrap();
     }
     let stores = disk.paths().into_iter().filter(|path| path.extension().is_some_and(|it| it == "store"));
     let first = stores.min().unwrap();
@@ -249,10 +263,12 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
     };
     let json = "application/json";
     let two = r#"{"records":[{"value_text":"one"},{"value_text":"two"}]}"#;
-    ask(Stage::Serving(service.clone()), request("POST", "/v1/records", two), json).await;
-    ask(Stage::Serving(service.clone()), request("GET", "/v1/records?offset=1", ""), json).await;
+    ask(Stage::Serving(service.clone()), request("POST", "/v1/topics/default/records", two), json).await;
+    ask(Stage::Serving(service.clone()), request("GET", "/v1/topics/default/records?offset=1", ""), json).await;
     let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
-    for (method, uri, body) in [("POST", "/v1/records", "{"), ("GET", "/v1/records?offset=9", "")] {
+    for (method, uri, body) in
+        [("POST", "/v1/topics/default/records", "{"), ("GET", "/v1/topics/default/records?offset=9", "")]
+    {
         let refused = routes::answer(Stage::Serving(service.clone()), &hosts, request(method, uri, body)).await;
         assert!(refused.status().is_client_error());
     }
@@ -297,5 +313,35 @@ async fn the_older_format_has_the_same_metrics() {
         assert_eq!(kinds.get(&*wanted.0), Some(&wanted.1), "{text}");
     }
     assert!(!text.contains("# EOF"), "{text}");
+    service.open_cluster().unwrap().shutdown().await;
+}
+
+#[tokio::test]
+async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
+    let service = serving().await;
+    let topics = service.open_cluster().unwrap().topics();
+    for number in 1..NAMED_MAX + 2 {
+        let settings = TopicChange { partitions: Some(2), ..TopicChange::default() };
+        topics.create(&format!("t{number}"), settings).await.unwrap();
+    }
+    let partition = topics.local("t201").unwrap().partition(1).unwrap();
+    partition.produce(vec!["a".into(), "b".into(), "c".into()]).await.unwrap();
+    let tail = service.traffic().begin_tail(partition.id());
+    tail.is_at(1);
+    let text = scrape(Stage::Serving(service.clone())).await;
+    assert_eq!(text.matches("{topic=").count(), 6 * (NAMED_MAX + 1));
+    for (name, wanted) in [
+        ("seedlog_topics", 202.0),
+        ("seedlog_slowest_tail_lag_records", 2.0),
+        (r#"seedlog_topic_kept_records{topic="default"}"#, 1.0),
+        (r#"seedlog_topic_partitions{topic="(others)"}"#, 4.0),
+        (r#"seedlog_topic_kept_records{topic="(others)"}"#, 3.0),
+        (r#"seedlog_topic_tail_lag_records{topic="(others)"}"#, 2.0),
+    ] {
+        assert_eq!(value(&text, name), wanted, "{name}");
+    }
+    let request = Request::get("/metrics?topic=t201").body(Body::empty()).unwrap();
+    let text = ask(Stage::Serving(service.clone()), request, "application/openmetrics-text").await;
+    assert_eq!(value(&text, r#"seedlog_partition_next_offset{topic="t201",partition="1"}"#), 3.0);
     service.open_cluster().unwrap().shutdown().await;
 }

@@ -1,0 +1,37 @@
+//! Names the records that a backup lacks.
+
+use seedlog_log::{PartitionId, PartitionState, State};
+use std::fmt;
+use std::ops::Range;
+
+/// Consecutive offsets of one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Offsets {
+    pub topic: String,
+    /// The number of the partition in its topic.
+    pub partition: u32,
+    pub range: Range<u64>,
+}
+
+impl Offsets {
+    /// The `range` of each partition in `state`, without the empty ones.
+    pub(crate) fn of_each(state: &State, mut range: impl FnMut(&PartitionState) -> Range<u64>) -> Vec<Offsets> {
+        let mut found = Vec::new();
+        for topic in state.topics.infos() {
+            let ranges = (0..).zip(topic.partitions.iter().map(&mut range)).filter(|(_, range)| !range.is_empty());
+            found.extend(ranges.map(|(partition, range)| Offsets { topic: topic.name.clone(), partition, range }));
+        }
+        found
+    }
+}
+
+impl fmt::Display for Offsets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "offsets {:?} in partition {} of {:?}", self.range, self.partition, self.topic)
+    }
+}
+
+/// 0 if the partition does not exist yet.
+pub fn next_offset(state: &State, partition: PartitionId) -> u64 {
+    state.topics.partition(partition).map_or(0, |partition| partition.next_offset)
+}

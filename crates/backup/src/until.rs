@@ -1,0 +1,138 @@
+//! Finds the place in a backup where a restored log ends.
+
+use crate::chunk::Chunk;
+use crate::error::Error;
+use crate::manifest::ChunkInfo;
+use crate::offsets::next_offset;
+use crate::target::Target;
+use seedlog_log::{Outcome, PartitionId, TopicInfo};
+use std::fmt;
+
+/// Where the restored log ends. All topics are restored as they were at this moment. A batch is restored completely or
+/// not at all.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Until {
+    /// The log ends with the record before this offset. Later commands, such as a trim, are left out.
+    Offset {
+        /// The newest topic of this name in the backup, even if it was deleted.
+        topic: String,
+        /// Required if the topic has several partitions.
+        partition: Option<u32>,
+        offset: u64,
+    },
+    /// The log has only what happened before this time, in milliseconds since 1970.
+    Time(u64),
+}
+
+impl Until {
+    /// The number of the last chunk to restore, and this chunk without its later entries.
+    pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<(usize, Chunk), Error> {
+        let (name, number, offset) = match self {
+            Until::Time(time_ms) => return self.find_time(target, chunks, *time_ms).await,
+            Until::Offset { topic, partition, offset } => (topic, *partition, *offset),
+        };
+        // The id of the partition, and its next offset before the chunk that was read last.
+        let (mut found, mut later) = (None, 0);
+        for (at, info) in chunks.iter().enumerate().rev() {
+            let mut chunk = info.read(target).await?;
+            if found.is_none()
+                && let Some(topic) = newest_topic(&chunk, name)
+            {
+                found = Some(partition_with(&topic, number, offset).map_err(|why| self.not_covered(why))?);
+            }
+            let Some(id) = found else { continue };
+            let start = next_offset(&chunk.before.state, id);
+            if start < offset {
+                cut(&mut chunk, id, offset, later).map_err(|why| self.not_covered(why))?;
+                return Ok((at, chunk));
+            }
+            later = start;
+        }
+        Err(self.not_covered(match found {
+            Some(_) => format!("it begins at offset {later}"),
+            None => "it has no such topic; `seedlog backup verify` lists the topics".to_owned(),
+        }))
+    }
+
+    async fn find_time(&self, target: &Target, chunks: &[ChunkInfo], time_ms: u64) -> Result<(usize, Chunk), Error> {
+        let Some(at) = chunks.iter().rposition(|chunk| chunk.before.time_ms < time_ms) else {
+            let start_ms = chunks.first().map_or(0, |first| first.before.time_ms);
+            return Err(self.not_covered(format!("it begins at the time {start_ms} ms")));
+        };
+        let end = chunks[at].after;
+        if let Some(later) = chunks.get(at + 1).map(|later| later.before)
+            && end.time_ms < time_ms
+            && later.records > end.records
+        {
+            let (lacking, from, to) = (later.records - end.records, end.time_ms, later.time_ms);
+            return Err(self.not_covered(format!("it lacks {lacking} records from between {from} ms and {to} ms")));
+        }
+        let mut chunk = chunks[at].read(target).await?;
+        chunk.end_before(|fold| fold.state.time_ms >= time_ms);
+        Ok((at, chunk))
+    }
+
+    pub(crate) fn not_covered(&self, why: String) -> Error {
+        Error::NotCovered { until: self.to_string(), why }
+    }
+}
+
+impl fmt::Display for Until {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Until::Offset { topic, partition: None, offset } => write!(f, "before offset {offset} of {topic:?}"),
+            Until::Offset { topic, partition: Some(partition), offset } => {
+                write!(f, "before offset {offset} in partition {partition} of {topic:?}")
+            }
+            Until::Time(time_ms) => write!(f, "before the time {time_ms} ms"),
+        }
+    }
+}
+
+/// The last topic of this name in the chunk, as it was at the end of the chunk or at its deletion.
+fn newest_topic(chunk: &Chunk, name: &str) -> Option<TopicInfo> {
+    let topics = &chunk.after.state.topics;
+    let deleted = chunk.outcomes().filter_map(|(_, outcome)| match outcome {
+        Outcome::Topic(topic) if topic.name == name => Some(*topic),
+        _ => None,
+    });
+    topics.find(name).map_or_else(|| deleted.last(), |id| topics.info(id))
+}
+
+/// The id of the partition, if the partition has reached `offset`.
+fn partition_with(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, String> {
+    let count = topic.partitions.len();
+    if number.is_none() && count > 1 {
+        return Err(format!("the topic has {count} partitions: name one of them"));
+    }
+    match topic.partitions.get(number.unwrap_or(0) as usize) {
+        None => Err(format!("the last partition of the topic is {}", count - 1)),
+        Some(partition) if offset > partition.next_offset => {
+            Err(format!("it ends at offset {}", partition.next_offset))
+        }
+        Some(_) if offset == 0 => Err("that partition would have no records".to_owned()),
+        Some(partition) => Ok(partition.id),
+    }
+}
+
+/// Ends the chunk with the record before `offset`. `later` is the offset with which the next chunk begins.
+fn cut(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<(), String> {
+    // The offsets of the last entry that stays.
+    let mut last = 0..next_offset(&chunk.before.state, id);
+    chunk.end_before(|fold| {
+        let is_past = last.end >= offset;
+        if !is_past {
+            last = last.end..next_offset(&fold.state, id);
+        }
+        is_past
+    });
+    if last.end < offset {
+        Err(format!("it lacks the records {}..{later}", last.end))
+    } else if chunk.after.state.topics.partition(id).is_some_and(|partition| partition.first_offset == last.end) {
+        Err(format!("a mirror skipped the offsets {last:?}"))
+    } else if last.end > offset {
+        Err(format!("the records {last:?} are one batch, which is restored whole or not at all"))
+    } else {
+        Ok(())
+    }
+}

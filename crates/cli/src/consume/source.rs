@@ -1,0 +1,176 @@
+//! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
+
+use super::start::StartAt;
+use crate::failure::Failure;
+use crate::topic;
+use seedlog_client::{
+    ApiError, Cluster, ClusterTail, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
+};
+use seedlog_runtime::clock;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+pub struct Source {
+    tails: Tails,
+    addr: String,
+    has_several_partitions: bool,
+    /// For each partition that has returned a record, the offset after the last one.
+    reached: BTreeMap<u32, u64>,
+}
+
+enum Tails {
+    /// One partition after the other. A tail connects when its turn comes.
+    InTurn(VecDeque<Part>),
+    /// All partitions at once, also those that the topic gets later.
+    Together(Box<TopicTail>),
+}
+
+/// What is left to read of a partition.
+struct Part {
+    number: u32,
+    tail: ClusterTail,
+    /// `None` with `--follow`.
+    end: Option<u64>,
+    /// The user wants the earliest record, whichever this is when the partition's turn comes.
+    seeks_earliest: bool,
+}
+
+impl Source {
+    /// `cluster` addresses the topic `name`, and `addr` names its servers in errors.
+    ///
+    /// # Errors
+    /// If the topic or the partition does not exist, or without `follow` if a partition ends before `from`.
+    pub async fn open(
+        cluster: &Cluster,
+        name: &str,
+        addr: &str,
+        partition: Option<u32>,
+        from: StartAt,
+        follow: bool,
+    ) -> Result<Source, Failure> {
+        let failed = |error| Failure::call(addr, error);
+        let topic = match from {
+            // The id and the partitions of `default` never change, so this tail also works without a leader.
+            StartAt::Earliest | StartAt::Offset(_) if follow && name == DEFAULT_TOPIC => {
+                Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() }
+            }
+            _ => cluster.info().await.map_err(failed)?,
+        };
+        let cluster = cluster.topic_id(topic.id);
+        let chosen = match partition {
+            Some(_) => vec![topic::partition(&topic, partition)?],
+            None => topic::numbered(&topic).collect(),
+        };
+        let now_ms = clock::wall_ms();
+        let start = |&Partition { first_offset, next_offset, .. }: &Partition| match from {
+            StartAt::Earliest => Start::Earliest,
+            StartAt::Latest => Start::Offset(next_offset),
+            StartAt::Offset(offset) => Start::Offset(offset),
+            StartAt::Last(count) => Start::Offset(next_offset.saturating_sub(count).max(first_offset)),
+            StartAt::Time(moment) => Start::Time(moment.since_1970_ms(now_ms)),
+        };
+        let has_several_partitions = topic.partitions.len() > 1;
+        let source = |tails| Source { tails, addr: addr.to_owned(), has_several_partitions, reached: BTreeMap::new() };
+        // Only the topic `default` never gets more partitions.
+        if follow && partition.is_none() && topic.name != DEFAULT_TOPIC {
+            let mut tail = cluster.topic_tail(start(&Partition::default()));
+            for (number, partition) in chosen {
+                if let Start::Offset(offset) = start(partition) {
+                    tail.seek(number, offset);
+                }
+            }
+            return Ok(source(Tails::Together(Box::new(tail))));
+        }
+        let mut parts = VecDeque::new();
+        for (number, partition) in chosen {
+            let (cluster, end) = (cluster.partition(number), partition.next_offset);
+            let start = match start(partition) {
+                start if follow => start,
+                Start::Offset(asked) if asked > end => {
+                    let what = format!("offset {asked} is past the end of partition {number}, which is {end}");
+                    return Err(Failure::new(what));
+                }
+                Start::Earliest => Start::Offset(partition.first_offset),
+                Start::Time(ms) => Start::Offset(first_since(&cluster, ms).await.map_err(failed)?.unwrap_or(end)),
+                start => start,
+            };
+            let (tail, end) = (cluster.tail(start), (!follow).then_some(end));
+            parts.push_back(Part { number, tail, end, seeks_earliest: from == StartAt::Earliest });
+        }
+        Ok(source(Tails::InTurn(parts)))
+    }
+
+    /// Waits for the next record. `None` is the end.
+    ///
+    /// # Errors
+    /// If no server answers in time, or if the next record or the topic was deleted.
+    pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
+        let next = match &mut self.tails {
+            Tails::InTurn(parts) => next_in_turn(parts).await,
+            Tails::Together(tail) => tail.next().await.map(Some),
+        };
+        if let Ok(Some(record)) = &next {
+            self.reached.insert(record.partition, record.offset + 1);
+        }
+        next.map_err(|error| self.failure(error))
+    }
+
+    /// Tells the user how to continue.
+    fn failure(&self, TailError { partition, error }: TailError) -> Failure {
+        let addr = &self.addr;
+        let flags =
+            |number: u32, offset: u64| match self.has_several_partitions || self.reached.keys().any(|it| *it > 0) {
+                true => format!("`-p {number} --from {offset}`"),
+                false => format!("`--from {offset}`"),
+            };
+        if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
+            let trimmed = self.reached.get(&number).filter(|next| **next < kept.start);
+            let hint = trimmed.map_or_else(String::new, |next| {
+                let flags = flags(number, kept.start);
+                format!("; the records {next}..{} were trimmed, and {flags} continues after them", kept.start)
+            });
+            return Failure::new(format!("{addr}: partition {number}: {error}{hint}"));
+        }
+        if let (Some(number), Error::OtherHistory { .. }) = (partition, &error) {
+            return Failure::new(format!("{addr}: partition {number}: {error}"));
+        }
+        if self.reached.is_empty() || matches!(error, Error::Server(ApiError::TopicDeleted { .. })) {
+            return Failure::call(addr, error);
+        }
+        let flags: Vec<String> = self.reached.iter().map(|(number, offset)| flags(*number, *offset)).collect();
+        let flags = flags.join(" or ");
+        Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {flags} continues from here"))
+    }
+}
+
+async fn next_in_turn(parts: &mut VecDeque<Part>) -> Result<Option<Record>, TailError> {
+    while let Some(part) = parts.front_mut() {
+        if part.end.is_some() && part.tail.offset() >= part.end {
+            parts.pop_front();
+            continue;
+        }
+        match part.tail.next().await {
+            Ok(record) => {
+                part.seeks_earliest = false;
+                return Ok(Some(record));
+            }
+            Err(error) => match error.out_of_range() {
+                Some(kept) if part.seeks_earliest && part.tail.offset() < Some(kept.start) => {
+                    part.tail.seek(kept.start)
+                }
+                _ => return Err(TailError { partition: Some(part.number), error }),
+            },
+        }
+    }
+    Ok(None)
+}
+
+/// The offset of the first record appended at `since_ms` or later, if there is one.
+async fn first_since(cluster: &Cluster, since_ms: i64) -> Result<Option<u64>, Error> {
+    let fetch = Fetch { start: Start::Time(since_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+    match cluster.fetch(fetch).await {
+        Ok(records) => Ok(records.first().map(|record| record.offset)),
+        Err(error) if error.out_of_range().is_some() => Ok(None),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,57 @@
+//! Where `seedlog consume` starts in each partition.
+
+use crate::moment::Moment;
+use std::str::FromStr;
+
+/// The value of `--from`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StartAt {
+    Earliest,
+    Latest,
+    Offset(u64),
+    /// This many records before the end.
+    Last(u64),
+    Time(Moment),
+}
+
+impl FromStr for StartAt {
+    type Err = String;
+
+    fn from_str(given: &str) -> Result<StartAt, String> {
+        let last = given.strip_prefix('-').map(str::parse);
+        match (given, given.parse(), given.parse()) {
+            // The second word of each pair is kcat's.
+            ("earliest" | "beginning", ..) => Ok(StartAt::Earliest),
+            ("latest" | "end", ..) => Ok(StartAt::Latest),
+            (_, Ok(offset), _) => Ok(StartAt::Offset(offset)),
+            (_, _, Ok(moment)) => Ok(StartAt::Time(moment)),
+            _ => last.and_then(Result::ok).map(StartAt::Last).ok_or_else(|| {
+                format!(
+                    "{given:?} is neither `earliest`, `latest`, an offset (0, 1, 2, ...), a number of last records \
+                 (-10) nor a time (2026-11-24T10:00:00Z, \
+                 @1764000000, -1h)"
+                )
+            }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_a_word_or_an_offset_or_told_from_the_end() {
+        assert_eq!("earliest".parse(), Ok(StartAt::Earliest));
+        assert_eq!("latest".parse(), Ok(StartAt::Latest));
+        assert_eq!(["beginning", "end"].map(str::parse), [Ok(StartAt::Earliest), Ok(StartAt::Latest)]);
+        assert_eq!("18446744073709551615".parse(), Ok(StartAt::Offset(u64::MAX)));
+        assert_eq!("-10".parse(), Ok(StartAt::Last(10)));
+        for given in ["", "-", "--1", "first", "1.5", "18446744073709551616"] {
+            let error = given.parse::<StartAt>().unwrap_err();
+            assert!(error.starts_with(&format!("{given:?} is neither")), "{error}");
+        }
+        assert_eq!("@5".parse(), Ok(StartAt::Time(Moment::At(5000))));
+        assert_eq!("-2s".parse(), Ok(StartAt::Time(Moment::Ago(2000))));
+    }
+}

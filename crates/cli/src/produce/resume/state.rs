@@ -1,0 +1,143 @@
+//! `FILE.seedlog`: what one run of `produce --resume` leaves for the next. All functions here block.
+
+use crate::failure::Failure;
+use serde::{Deserialize, Serialize};
+use std::fs::{File, OpenOptions, TryLockError};
+use std::io::{self, BufReader, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct State {
+    /// The flags that decide which record a line becomes, and to which topic and partition it goes.
+    pub flags: Vec<String>,
+    /// The cluster that has acknowledged `acked_lines`.
+    pub cluster_id: String,
+    pub topic_id: u32,
+    pub producer_id: u64,
+    /// The lines before this producer's first one. Earlier producers have appended all of them.
+    pub earlier_lines: u64,
+    /// At least so many lines are in the log.
+    pub acked_lines: u64,
+    /// At most so many lines were sent. The next two fields are their size and their CRC-64/NVME, with the newlines.
+    pub sent_lines: u64,
+    pub sent_bytes: u64,
+    pub sent_checksum: u64,
+    /// How many of these lines belong to this producer, in each partition that the topic had at the first run.
+    pub sent_records: Vec<u32>,
+}
+
+/// The file of a [`State`]. Only one process at a time has it.
+#[derive(Debug)]
+pub struct StateFile {
+    path: PathBuf,
+    /// The file that has the name `path` now. `None` before the first save.
+    locked: Option<File>,
+}
+
+/// The name of the state of the file `input`.
+pub fn path_of(input: &Path) -> PathBuf {
+    input.with_added_extension("seedlog")
+}
+
+impl StateFile {
+    /// Locks and reads the state of the file `input`, if there is one.
+    ///
+    /// # Errors
+    /// If another process has the state, or if it cannot be read or is damaged.
+    pub fn open(input: &Path) -> Result<(StateFile, Option<State>), Failure> {
+        let path = path_of(input);
+        let file = match lock(&path, &mut File::options()) {
+            Ok(file) => file,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok((StateFile { path, locked: None }, None));
+            }
+            Err(error) => return Err(Failure::new(format!("cannot open {}: {error}", path.display()))),
+        };
+        let damaged = |why: String| {
+            Failure::new(format!("{} is damaged, so it is unknown which lines the log has: {why}", path.display()))
+        };
+        let state: State =
+            serde_json::from_reader(BufReader::new(&file)).map_err(|error| damaged(error.to_string()))?;
+        let records: u64 = state.sent_records.iter().copied().map(u64::from).sum();
+        if state.sent_records.is_empty() || state.earlier_lines.checked_add(records) != Some(state.sent_lines) {
+            return Err(damaged("its counts do not agree".to_owned()));
+        }
+        // The last run may have been killed between its rename and its sync.
+        sync_name(&path).map_err(|error| Failure::new(format!("cannot sync {}: {error}", path.display())))?;
+        Ok((StateFile { path, locked: Some(file) }, Some(state)))
+    }
+
+    /// Replaces the state durably. After a crash in between, the file has the old state or the new one.
+    ///
+    /// # Errors
+    /// If the directory cannot be written, or another process has saved a first state meanwhile.
+    pub fn save(&mut self, state: &State) -> Result<(), Failure> {
+        self.replace(state).map_err(|error| Failure::new(format!("cannot write {}: {error}", self.path.display())))
+    }
+
+    fn replace(&mut self, state: &State) -> io::Result<()> {
+        // The new file is locked before it gets the name, so the name never belongs to an unlocked file.
+        let temporary = self.path.with_added_extension("new");
+        let mut new = lock(&temporary, File::options().create(true))?;
+        if self.path.try_exists()? && !self.locked.as_ref().is_some_and(|file| has_name(file, &self.path)) {
+            std::fs::remove_file(&temporary)?;
+            return Err(in_use());
+        }
+        new.set_len(0)?;
+        new.write_all((serde_json::to_string(state)? + "\n").as_bytes())?;
+        new.sync_all()?;
+        std::fs::rename(&temporary, &self.path)?;
+        self.locked = Some(new);
+        sync_name(&self.path)
+    }
+}
+
+fn lock(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
+    // In a shared directory, another user could have made the name a link to any file.
+    let file = options.read(true).write(true).custom_flags(libc::O_NOFOLLOW).open(path)?;
+    match file.try_lock() {
+        // Another process may have replaced and unlocked the file since it was opened.
+        Ok(()) if has_name(&file, path) => Ok(file),
+        Ok(()) | Err(TryLockError::WouldBlock) => Err(in_use()),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+fn has_name(file: &File, path: &Path) -> bool {
+    matches!((file.metadata(), path.metadata()), (Ok(open), Ok(named)) if open.ino() == named.ino())
+}
+
+fn sync_name(path: &Path) -> io::Result<()> {
+    File::open(path.with_file_name("."))?.sync_all()
+}
+
+fn in_use() -> io::Error {
+    io::Error::other("another `seedlog produce --resume` uses it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_first_runs_only_one_saves_and_it_keeps_the_lock_over_its_saves() {
+        let dir = tempfile::tempdir().unwrap();
+        let input = dir.path().join("a.log");
+        let state = |producer_id| State { producer_id, sent_records: vec![0], ..State::default() };
+        let is_in_use = |failure: Failure| failure.to_string().ends_with("uses it");
+        // A killed run has left this file.
+        std::fs::write(dir.path().join("a.log.seedlog.new"), [b'x'; 5000]).unwrap();
+        let [mut first, mut second] = [(); 2].map(|()| StateFile::open(&input).unwrap().0);
+        for producer_id in [1, 2] {
+            first.save(&state(producer_id)).unwrap();
+            assert!(is_in_use(second.save(&state(9)).unwrap_err()) && is_in_use(StateFile::open(&input).unwrap_err()));
+            let saved: State = serde_json::from_slice(&std::fs::read(path_of(&input)).unwrap()).unwrap();
+            assert_eq!(saved, state(producer_id));
+        }
+        drop(first);
+        assert!(is_in_use(second.save(&state(9)).unwrap_err()));
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+}

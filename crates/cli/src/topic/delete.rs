@@ -1,0 +1,102 @@
+//! `seedlog topic trim` and `seedlog topic delete`.
+
+use super::named::{Named, Opened, partition};
+use super::show;
+use crate::failure::Failure;
+use crate::output::{self, Output, counted};
+use clap::Args;
+use seedlog_client::{DEFAULT_TOPIC, Partition, Topic};
+use serde_json::json;
+use std::io::{self, IsTerminal as _};
+use std::process::ExitCode;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The record at OFFSET becomes the first record of the partition. With the partition's end as OFFSET, all its records
+are deleted, and the next record still gets the next offset. Deleted records cannot be restored. The disk space of
+the oldest segment is freed when no topic has records in it. The command says what it deletes, and asks; a script
+needs --yes.
+
+Examples:
+  seedlog topic trim default 1000                         deletes offsets 0 to 999
+  seedlog topic trim orders 1000 -p 2 --yes               in partition 2; does not ask
+  seedlog topic trim default 1000 --yes --output json | jq .first_offset")]
+pub struct Trim {
+    /// The partition; needed if the topic has several
+    #[arg(long, short, value_name = "N")]
+    partition: Option<u32>,
+
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    topic: Named,
+
+    /// The first record to keep
+    #[arg(help_heading = None)]
+    offset: u64,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The command says what it deletes, and asks; a script needs --yes. Running producers and readers of the topic end
+with an error. A later write may create a new topic with the same name. The topic `default` cannot be deleted.
+
+Examples:
+  seedlog topic delete orders
+  seedlog topic delete orders --yes")]
+pub struct Delete {
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    topic: Named,
+}
+
+pub async fn trim(args: Trim, format: Output) -> Result<ExitCode, Failure> {
+    let Opened { addr, client, topic, .. } = args.topic.open().await?;
+    let (number, &Partition { first_offset, next_offset, bytes, .. }) = partition(&topic, args.partition)?;
+    if args.offset > next_offset {
+        return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
+    }
+    let deleted = args.offset.saturating_sub(first_offset);
+    if deleted > 0 && !args.yes {
+        // The log knows the size of all records together.
+        let share = u128::from(bytes) * u128::from(deleted) / u128::from(next_offset - first_offset);
+        confirm(&format!("{}, about {share} bytes", counted(deleted, "record")))?;
+    }
+    let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::call(&addr, error))?;
+    output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
+}
+
+pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
+    if args.topic.name == DEFAULT_TOPIC {
+        return Err(Failure::usage(
+            "the topic \"default\" cannot be deleted; `seedlog topic trim` deletes its records",
+        ));
+    }
+    let Opened { addr, client, topic, .. } = args.topic.open().await?;
+    let what = |topic: &Topic| {
+        let records = counted(show::records(topic), "record");
+        format!("the topic {:?} and its {records}, about {} bytes", topic.name, show::bytes(topic))
+    };
+    if !args.yes {
+        confirm(&what(&topic))?;
+    }
+    let deleted = client.delete_topic().await.map_err(|error| Failure::call(&addr, error))?;
+    output::change(format, &show::as_json(&deleted), &format!("deleted {}\n", what(&deleted)))
+}
+
+/// Asks whether to delete `what`. Without a terminal, the answer is no.
+pub fn confirm(what: &str) -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
+    }
+    eprint!("delete {what}? They cannot be restored. [y/N] ");
+    let mut answer = String::new();
+    let read = io::stdin().read_line(&mut answer);
+    read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
+    if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { Err(Failure::new("nothing was deleted")) }
+}

@@ -1,0 +1,62 @@
+//! The topic and the partition that a command names.
+
+use crate::connect::{self, Connection, Found};
+use crate::failure::Failure;
+use clap::Args;
+use seedlog_client::{ApiError, Client, DescribeTopicResponse, Partition, Topic, check_topic_name};
+
+#[derive(Debug, Args)]
+pub struct Named {
+    /// The topic
+    #[arg(value_parser = name)]
+    pub name: String,
+
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+/// A topic that exists.
+pub struct Opened {
+    pub addr: String,
+    /// Its calls fail if the topic is deleted, so a user's yes never applies to a later topic with the same name.
+    pub client: Client,
+    pub topic: Topic,
+    /// The rest of the server's answer.
+    pub described: DescribeTopicResponse,
+}
+
+impl Named {
+    /// # Errors
+    /// If no server answers, or the topic does not exist.
+    pub async fn open(&self) -> Result<Opened, Failure> {
+        let Found { addr, client, .. } = connect::server(&self.connection).await?;
+        let client = client.topic(&self.name);
+        let mut described = client.describe().await.map_err(|error| Failure::call(&addr, error))?;
+        let topic = described.topic.take().unwrap_or_default();
+        Ok(Opened { addr, client: client.topic_id(topic.id), topic, described })
+    }
+}
+
+/// Reads the name of a topic from the command line.
+pub fn name(given: &str) -> Result<String, String> {
+    check_topic_name(given).map(|()| given.to_owned()).map_err(|error| error.to_string())
+}
+
+/// The partitions of a topic with their numbers.
+pub fn numbered(topic: &Topic) -> impl Iterator<Item = (u32, &Partition)> {
+    (0..).zip(&topic.partitions)
+}
+
+/// The partition that `--partition` names, or else the only one.
+///
+/// # Errors
+/// If the topic lacks this partition, or has several and none is named.
+pub fn partition(topic: &Topic, given: Option<u32>) -> Result<(u32, &Partition), Failure> {
+    let (name, partitions) = (topic.name.clone(), topic.partitions.len() as u32);
+    if given.is_none() && partitions > 1 {
+        return Err(Failure::usage(format!("{} with --partition", ApiError::PartitionRequired { name, partitions })));
+    }
+    let partition = given.unwrap_or(0);
+    let found = numbered(topic).nth(partition as usize);
+    found.ok_or_else(|| Failure::usage(ApiError::UnknownPartition { name, partition, partitions }))
+}

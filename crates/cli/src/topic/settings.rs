@@ -1,0 +1,183 @@
+//! `seedlog topic create`, `seedlog topic set` and `seedlog topic fence`.
+
+use super::delete::confirm;
+use super::named::{Named, Opened};
+use super::show;
+use crate::connect::{self, Found};
+use crate::failure::Failure;
+use crate::moment::Age;
+use crate::output::{self, Output, counted};
+use crate::size::Size;
+use clap::{ArgGroup, Args};
+use seedlog_client::{Topic, TopicChange};
+use std::process::ExitCode;
+use std::str::FromStr;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+A name has 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`. Without options, the topic has one partition
+and keeps all records, as does a topic that a first write creates. Records have an order only within a partition.
+
+Examples:
+  seedlog topic create events
+  seedlog topic create orders --partitions 3 --max-age 7d")]
+pub struct Create {
+    #[command(flatten)]
+    settings: Settings,
+
+    #[command(flatten)]
+    topic: Named,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+A setting that is not given stays as it is, and `none` removes a limit. Records may stay a little longer than the age
+limit says, but are never deleted earlier. The size limit trims at the start of a segment, and keeps at least half of
+the size. The command asks before it sets a limit that deletes records at once; a script needs --yes for such a limit.
+
+With more partitions, new records of a key may go to another partition than its older records.
+
+Examples:
+  seedlog topic set orders --max-age 36h --max-bytes 10GiB
+  seedlog topic set orders --max-age none          keeps the limit of the size
+  seedlog topic set orders --none                  keeps all records
+  seedlog topic set orders --partitions 6
+  seedlog topic set orders --writable              after the source of its mirror was lost")]
+#[command(group = ArgGroup::new("setting").required(true).multiple(true)
+    .args(["partitions", "max_age", "max_bytes", "none", "writable"]))]
+pub struct Set {
+    #[command(flatten)]
+    settings: Settings,
+
+    /// Remove both limits: keep all records
+    #[arg(long, conflicts_with_all = ["max_age", "max_bytes"])]
+    none: bool,
+
+    /// Let producers write to a mirrored topic; its mirror can then no longer write to it
+    #[arg(long)]
+    writable: bool,
+
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    topic: Named,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Fencing stops a producer that was replaced but still runs. Give the new producer a higher token, and set this
+token here: the topic then refuses the records of the old producer.
+
+Examples:
+  seedlog topic fence default 7                           refuses `produce --fencing-token 6` from now on
+  seedlog topic fence default 7 --required                also refuses `produce` without a token
+  seedlog topic fence default 7 --required=false          no longer does
+  seedlog produce --fencing-token 7 events")]
+pub struct Fence {
+    /// Also refuse records without a token [default: as it is]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
+    required: Option<bool>,
+
+    #[command(flatten)]
+    topic: Named,
+
+    /// Refuse tokens below this one; the topic's token can only grow
+    #[arg(help_heading = None)]
+    token: u64,
+}
+
+#[derive(Debug, Args)]
+struct Settings {
+    /// The number of partitions; it can grow later, but never shrink
+    #[arg(long, value_name = "N")]
+    partitions: Option<u32>,
+
+    /// Delete records that were appended longer ago than this, such as 7d or 12h; or `none`
+    #[arg(long, value_name = "AGE")]
+    max_age: Option<Limit<Age>>,
+
+    /// Delete the oldest records of each partition that is larger than this, such as 10GiB; or `none`
+    #[arg(long, value_name = "SIZE")]
+    max_bytes: Option<Limit<Size>>,
+}
+
+impl Settings {
+    fn change(&self) -> Result<TopicChange, Failure> {
+        // The server takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
+        if self.max_age == Some(Limit(Some(Age(0)))) || self.max_bytes == Some(Limit(Some(Size(0)))) {
+            return Err(Failure::usage(
+                "a limit of 0 would keep no records: use `seedlog topic trim` to delete all, or `none` to keep all",
+            ));
+        }
+
+        Ok(TopicChange {
+            partitions: self.partitions,
+            bytes_max: self.max_bytes.map(|Limit(limit)| limit.map_or(0, |Size(bytes)| bytes)),
+            age_ms_max: self.max_age.map(|Limit(limit)| limit.map_or(0, |Age(ms)| ms)),
+            ..TopicChange::default()
+        })
+    }
+}
+
+/// A limit, or `none`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Limit<T>(Option<T>);
+
+impl<T: FromStr> FromStr for Limit<T> {
+    type Err = T::Err;
+
+    fn from_str(given: &str) -> Result<Limit<T>, T::Err> {
+        if given == "none" { Ok(Limit(None)) } else { given.parse().map(|limit| Limit(Some(limit))) }
+    }
+}
+
+pub async fn create(args: Create, format: Output) -> Result<ExitCode, Failure> {
+    let (settings, name) = (args.settings.change()?, &args.topic.name);
+    let Found { addr, client, .. } = connect::server(&args.topic.connection).await?;
+    let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::call(&addr, error))?;
+    let partitions = counted(topic.partitions.len() as u64, "partition");
+    let text = format!("created the topic {name:?} with {partitions}; retention: {}\n", show::retention_text(&topic));
+    output::change(format, &show::as_json(&topic), &text)
+}
+
+pub async fn set(args: Set, format: Output) -> Result<ExitCode, Failure> {
+    let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
+    if args.none {
+        (change.bytes_max, change.age_ms_max) = (Some(0), Some(0));
+    }
+    let Opened { addr, client, topic, described } = args.topic.open().await?;
+    if let Some(what) = deleted_at_once(&topic, &change, described.counted_ms).filter(|_| !args.yes) {
+        confirm(&what)?;
+    }
+    let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::call(&addr, error))?;
+    let lines = [
+        change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
+        change.bytes_max.or(change.age_ms_max).map(|_| format!("retention: {}\n", show::retention_text(&topic))),
+        change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
+    ];
+    output::change(format, &show::as_json(&topic), &lines.into_iter().flatten().collect::<String>())
+}
+
+pub async fn fence(args: Fence, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.topic.connection).await?;
+    let change =
+        TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
+    let topic = client.topic(&args.topic.name).set_topic(change).await.map_err(|error| Failure::call(&addr, error))?;
+    let fencing = topic.fencing.unwrap_or_default();
+    output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
+}
+
+/// The records that a change of the limits deletes at once, in words. No record is older than `counted_ms`.
+fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
+    let (now, records) = (topic.retention.unwrap_or_default(), show::records(topic));
+    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms };
+    let shorter = change.age_ms_max.filter(|ms| (1..oldest_ms).contains(ms));
+    let by_age = shorter.map(|ms| format!("the records older than {} (at most {records})", Age(ms)));
+    let above = |max| topic.partitions.iter().map(|partition| partition.bytes.saturating_sub(max)).sum::<u64>();
+    let excess = change.bytes_max.filter(|max| *max > 0 && *max != now.bytes_max).map_or(0, above);
+    let by_size = (excess > 0).then(|| format!("the oldest records, about {excess} bytes"));
+    let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
+    (records > 0 && !both.is_empty()).then(|| both.join(" and "))
+}

@@ -1,0 +1,145 @@
+//! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
+
+use super::named::{Named, Opened, numbered};
+use crate::connect::{self, Connection, Found};
+use crate::failure::Failure;
+use crate::moment::{self, Age};
+use crate::output::{self, Output, counted};
+use crate::size::Size;
+use crate::table::table;
+use clap::Args;
+use indicatif::DecimalBytes;
+use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic};
+use serde_json::{Value, json};
+use std::process::ExitCode;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The list has the topics that you may use. SIZE is what the records take on each node; after a trim it is an estimate.
+
+Examples:
+  seedlog topic list
+  seedlog topic list --output json | jq -r '.topics[].name'")]
+pub struct List {
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  seedlog topic describe orders
+  seedlog topic describe default --output json | jq '.partitions[0].next_offset'")]
+pub struct Describe {
+    #[command(flatten)]
+    topic: Named,
+}
+
+pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+    let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
+    let ListTopicsResponse { topics, segments, bytes: log_bytes } = listed;
+    let row = |topic: &Topic| {
+        [
+            topic.name.clone(),
+            topic.partitions.len().to_string(),
+            records(topic).to_string(),
+            DecimalBytes(bytes(topic)).to_string(),
+            retention_text(topic),
+        ]
+    };
+    let rows: Vec<_> = topics.iter().map(row).collect();
+    let rows = table(["NAME", "PARTITIONS", "RECORDS", "SIZE", "RETENTION"], &rows);
+    let on_disk = format!("{} in {}", DecimalBytes(log_bytes), counted(segments.into(), "segment"));
+    let topics: Vec<Value> = topics.iter().map(as_json).collect();
+    let json = json!({ "topics": topics, "segments": segments, "bytes": log_bytes });
+    output::result(format, &json, &format!("{rows}\nThe log of {addr} takes {on_disk}.\n"))
+}
+
+pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failure> {
+    let Opened { topic, described, .. } = args.topic.open().await?;
+    let mut json = as_json(&topic);
+    json["record_bytes_max"] = described.record_bytes_max.into();
+    json["batch_bytes_max"] = described.batch_bytes_max.into();
+    let settings = [
+        ("records", format!("{} in {}", records(&topic), counted(topic.partitions.len() as u64, "partition"))),
+        ("retention", retention_text(&topic)),
+        ("fencing", fencing_text(topic.fencing.unwrap_or_default())),
+        ("writable", writable_text(&topic)),
+        ("record limit", Size(described.record_bytes_max).to_string()),
+        ("batch limit", Size(described.batch_bytes_max).to_string()),
+    ];
+    let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
+    let row = |(number, partition): (u32, &Partition)| {
+        let Partition { first_offset, next_offset, bytes, last_time_ms } = *partition;
+        let last = if last_time_ms > 0 { moment::shown(last_time_ms) } else { "never".to_owned() };
+        [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
+    };
+    let rows: Vec<_> = numbered(&topic).map(row).collect();
+    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], &rows);
+    output::result(format, &json, &format!("{settings}\n{partitions}"))
+}
+
+/// The number of records in all partitions.
+pub fn records(topic: &Topic) -> u64 {
+    topic.partitions.iter().map(|partition| partition.next_offset.saturating_sub(partition.first_offset)).sum()
+}
+
+/// What the records of all partitions take on each node.
+pub fn bytes(topic: &Topic) -> u64 {
+    topic.partitions.iter().map(|partition| partition.bytes).sum()
+}
+
+pub fn fencing_json(fencing: Fencing) -> Value {
+    json!({ "token": fencing.token, "required": fencing.required })
+}
+
+pub fn fencing_text(fencing: Fencing) -> String {
+    match fencing {
+        Fencing { token: 0, required: false } => "none".to_owned(),
+        Fencing { token, required: false } => format!("tokens below {token} are refused"),
+        Fencing { token, required: true } => format!("tokens below {token} and records without a token are refused"),
+    }
+}
+
+/// Null means no limit.
+fn retention_json(Retention { bytes_max, age_ms_max }: Retention) -> Value {
+    let limit = |value| if value == 0 { Value::Null } else { json!(value) };
+    json!({ "bytes_max": limit(bytes_max), "age_ms_max": limit(age_ms_max) })
+}
+
+pub fn retention_text(topic: &Topic) -> String {
+    let Retention { bytes_max, age_ms_max } = topic.retention.unwrap_or_default();
+    let age = (age_ms_max > 0).then(|| format!("at most {} old", Age(age_ms_max)));
+    let bytes = (bytes_max > 0).then(|| format!("at most {} in each partition", Size(bytes_max)));
+    match (age, bytes) {
+        (None, None) => "all records are kept".to_owned(),
+        (age, bytes) => age.into_iter().chain(bytes).collect::<Vec<_>>().join(", "),
+    }
+}
+
+pub fn writable_text(topic: &Topic) -> String {
+    if topic.mirror_of.is_empty() { "yes".to_owned() } else { format!("only by the mirror of {}", topic.mirror_of) }
+}
+
+pub fn as_json(topic: &Topic) -> Value {
+    let partition = |(number, partition): (u32, &Partition)| {
+        json!({
+            "partition": number,
+            "first_offset": partition.first_offset,
+            "next_offset": partition.next_offset,
+            "bytes": partition.bytes,
+            "last_time_ms": Some(partition.last_time_ms).filter(|ms| *ms > 0),
+        })
+    };
+    json!({
+        "name": topic.name,
+        "id": topic.id,
+        "records": records(topic),
+        "bytes": bytes(topic),
+        "partitions": numbered(topic).map(partition).collect::<Vec<_>>(),
+        "retention": retention_json(topic.retention.unwrap_or_default()),
+        "fencing": fencing_json(topic.fencing.unwrap_or_default()),
+        "mirror_of": Some(&topic.mirror_of).filter(|source| !source.is_empty()),
+    })
+}

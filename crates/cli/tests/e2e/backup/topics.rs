@@ -1,0 +1,90 @@
+//! Backups of several topics.
+
+use super::{Scratch, backup, chunks, refused, start, verify};
+use crate::node::{Node, must, run, text};
+use serde_json::json;
+
+/// Runs the command `line` against the node, and returns its stdout.
+fn at(node: &Node, line: &str) -> String {
+    text(&must(&line.split(' ').chain(["--addr", &node.rpc]).collect::<Vec<_>>(), b""))
+}
+
+#[test]
+fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    let (target, before) = (scratch.path("backup"), scratch.path("before"));
+    at(&node, "topic create orders --partitions 2");
+    at(&node, "produce -t orders -p 1 -m old");
+    at(&node, "topic delete orders --yes");
+    at(&node, "produce -t orders -m new");
+    backup(&target, &node.rpc);
+    let topics = &verify(&target)["topics"];
+    let one = json!({ "records": [{ "first_offset": 0, "next_offset": 1 }] });
+    assert_eq!([&topics[1]["partitions"], &topics[2]["partitions"]], [&json!([{ "records": [] }, one]), &json!([one])]);
+    assert_eq!([&topics[1]["deleted"], &topics[2]["deleted"]], [true, false]);
+
+    let listed = text(&must(&["backup", "verify", &target], b""));
+    let deleted = listed.lines().find(|line| line.starts_with("orders")).unwrap().rsplit(' ').next().unwrap();
+    must(&["backup", "restore", &target, &before, "--until-time", deleted], b"");
+    let restored = start(&before);
+    at(&node, "topic delete orders --yes");
+    at(&node, &format!("mirror --from {} -t orders --once", restored.rpc));
+    at(&node, "topic set orders --writable");
+    at(&node, "produce -t orders -p 1 -m next");
+    assert_eq!(at(&node, "consume -t orders -p 1"), "old\nnext\n");
+}
+
+#[test]
+fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    at(&node, "topic create orders --partitions 2");
+    for value in ["a", "b", "c"] {
+        for place in ["-t orders -p 0", "-t orders -p 1", "-t visits"] {
+            at(&node, &format!("produce {place} -m {value}"));
+        }
+        backup(&target, &node.rpc);
+    }
+    at(&node, "topic delete orders --yes");
+    backup(&target, &node.rpc);
+    let restore = |flags: &'static str| {
+        ["backup", "restore", &target, &dir].into_iter().chain(flags.split(' ')).collect::<Vec<_>>()
+    };
+    for (flags, why) in [
+        ("--until-offset 2 -t orders", "the topic has 2 partitions"),
+        ("--until-offset 2 -t orders -p 2", "the last partition of the topic is 1"),
+        ("--until-offset 4 -t orders -p 1", "it ends at offset 3"),
+        ("--until-offset 0 -t visits", "would have no records"),
+        ("--until-offset 2 -t other", "no such topic"),
+        ("--until-offset 2", "of \"default\": it ends at offset 0"),
+    ] {
+        let said = refused(&restore(flags));
+        assert!(said.contains(why), "{flags}: {said}");
+    }
+    for flags in ["-t orders", "-t orders --until-time -1s"] {
+        assert_eq!(run(&restore(flags), b"").status.code(), Some(2), "a restore cannot choose topics");
+    }
+    must(&restore("--until-offset 2 -t orders -p 1"), b"");
+    let restored = start(&dir);
+    let found = ["orders -p 0", "orders -p 1", "visits"].map(|place| at(&restored, &format!("consume -t {place}")));
+    assert_eq!(found, ["a\nb\n", "a\nb\n", "a\n"]);
+}
+
+#[test]
+fn a_restore_needs_the_chunks_from_the_oldest_record_of_any_topic_on() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    for topic in ["default", "default", "default", "default", "quiet", "default"] {
+        at(&node, &format!("produce -t {topic} -m a"));
+        backup(&target, &node.rpc);
+    }
+    at(&node, "topic trim default 5 --yes");
+    backup(&target, &node.rpc);
+    let chunks = chunks(&target);
+    chunks[..4].iter().for_each(|(file, _)| std::fs::remove_file(file).unwrap());
+    must(&["backup", "restore", &target, &dir], b"");
+    let restored = start(&dir);
+    assert_eq!([at(&restored, "consume -t quiet"), at(&restored, "consume")], ["a\n", ""]);
+    std::fs::remove_file(&chunks[4].0).unwrap();
+    assert!(refused(&["backup", "restore", &target, &scratch.path("never")]).contains("chunk is missing"));
+}

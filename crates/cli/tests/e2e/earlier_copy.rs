@@ -1,0 +1,47 @@
+//! The data directory of a single node goes back to an earlier copy. The cluster id, terms and offsets then repeat.
+
+use crate::cluster::free_ports;
+use crate::node::{Node, SOON, must, run, text};
+use seedlog_client::{Cluster, Error, Start};
+use seedlog_runtime::clock;
+use std::process::Command;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tails_and_backups_do_not_continue_in_another_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy, target] = ["data", "copy", "backup"].map(|name| dir.path().join(name).display().to_string());
+    let port = free_ports().0.to_string();
+    let rpc = format!("127.0.0.1:{port}");
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let produce = |line: &[u8]| must(&["produce", "--addr", &rpc], line);
+    let backup = ["backup", "create", &target, "--addr", &rpc];
+    assert_eq!(start(&data).terminate(), Some(0));
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+
+    let node = start(&data);
+    produce(b"old\n");
+    must(&backup, b"");
+    let cluster = Cluster::connect([&rpc]).unwrap();
+    let (mut one, mut all) = (cluster.tail(Start::Earliest), cluster.topic_tail(Start::Earliest));
+    let mut next = async || {
+        let both = async { [one.next().await, all.next().await.map_err(|failed| failed.error)] };
+        clock::timeout(SOON, both).await.unwrap().map(|read| read.map(|record| text(&record.value)))
+    };
+    assert_eq!(next().await, ["old"; 2].map(|value| Ok(value.to_owned())));
+    node.kill();
+
+    let _node = start(&copy);
+    let lost = [0; 2].map(|offset| Err(Error::OtherHistory { offset }));
+    assert_eq!(next().await, lost, "the partition ends earlier");
+    for _ in 0..4 {
+        produce(b"new\n");
+    }
+    assert_eq!(next().await, lost, "the partition has another record");
+    let refused = run(&backup, b"");
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(text(&refused.stderr).contains("has lost committed entries"), "{}", text(&refused.stderr));
+
+    // A trimmed record cannot be compared.
+    must(&["topic", "trim", "default", "1", "--yes", "--addr", &rpc], b"");
+    assert_eq!(next().await, ["new"; 2].map(|value| Ok(value.to_owned())));
+}

@@ -1,0 +1,92 @@
+//! A certificate that may use only the topic `orders` can do all its work, and learns nothing about other topics.
+
+use super::Secured;
+use super::requests::{grpc, http_text, produce};
+use super::table::{FOR_EVERYONE, TABLE};
+use crate::node::{must, text};
+use seedlog_api::v1::ProduceRequest;
+use seedlog_api::v1::log_client::LogClient;
+use tonic::Code;
+
+/// So similar to `orders` that a node would suggest it.
+const HIDDEN: &str = "borders";
+
+fn start() -> Secured {
+    Secured::start(|certs| {
+        certs.issue("shop", &[]);
+        let rules = ["produce", "consume", "admin"].map(|it| format!("p, root, *, {it}\np, shop, orders, {it}\n"));
+        std::fs::write(certs.file("policy.csv"), rules.concat()).unwrap();
+    })
+}
+
+#[test]
+fn the_commands_work_with_rights_for_one_topic() {
+    let Secured { node, certs, .. } = &start();
+    let flags = [certs.trust(), certs.show("shop"), vec!["--addr".to_owned(), node.rpc.clone()]].concat();
+    let run = |command: &str| {
+        let args: Vec<&str> = command.split(' ').chain(flags.iter().map(String::as_str)).collect();
+        text(&must(&args, b""))
+    };
+    run("produce -t orders -m paid");
+    run("topic set orders --partitions 2 --yes");
+    assert_eq!(run("consume -t orders"), "paid\n");
+    for command in [
+        "status",
+        "cluster nodes",
+        "topic list",
+        "topic describe orders",
+        "topic delete orders --yes",
+        "topic create orders",
+    ] {
+        assert!(!run(command).contains("default"), "{command}");
+    }
+    assert!(!node.stderr().contains("audit"), "{}", node.stderr());
+}
+
+#[tokio::test]
+async fn no_route_shows_the_records_the_name_or_the_existence_of_another_topic() {
+    let Secured { node, certs, .. } = &start();
+    let [root, shop] = &["root-client", "shop"].map(|name| certs.dialer(name).channel(&node.rpc).unwrap());
+    let routes = TABLE.iter().flat_map(|(.., routes)| routes.iter().copied());
+    let routes: Vec<_> =
+        routes.chain(FOR_EVERYONE.map(|route| (route, ""))).chain([("GET /metrics?topic=default", "")]).collect();
+    let about_hidden = async || {
+        let mut answers = Vec::new();
+        for (route, body) in routes.iter().filter(|(route, _)| route.contains("default")) {
+            answers.push(http_text(shop, &route.replace("default", HIDDEN), body).await);
+        }
+        answers
+    };
+    let while_missing = about_hidden().await;
+    let to = |topic: &str| ProduceRequest { topic: topic.into(), ..produce("secret") };
+    let hidden_id = LogClient::new(root.clone()).produce(to(HIDDEN)).await.unwrap().into_inner().topic_id;
+    assert_eq!(about_hidden().await, while_missing);
+
+    // The same requests show the name to a caller who may see it.
+    for route in ["GET /v1/topics/orders", "GET /v1/topics", "GET /metrics"] {
+        assert!(http_text(root, route, "").await.1.contains(HIDDEN), "{route}");
+        assert!(!http_text(shop, route, "").await.1.contains(HIDDEN), "{route}");
+    }
+    assert!(http_text(shop, "GET /metrics", "").await.1.contains("\nseedlog_topics 0\n"));
+    let by_id = async |id| http_text(shop, &format!("GET /v1/topics/orders/records?topic_id={id}"), "").await;
+    assert_eq!(by_id(hidden_id).await, by_id(99).await);
+
+    // The rows of the table use the topic `default` or the cluster.
+    for (_, method, message, routes) in TABLE {
+        let is_allowed = ["GetServers", "RegisterProducer", "ListTopics"].iter().any(|name| method.ends_with(name));
+        assert_eq!(grpc(shop, method, *message).await, if is_allowed { "Ok" } else { "PermissionDenied" }, "{method}");
+        for (route, body) in *routes {
+            assert_eq!(http_text(shop, route, body).await.0, if is_allowed { 200 } else { 403 }, "{route}");
+        }
+    }
+    for (route, body) in routes.iter().filter(|(route, _)| !route.ends_with("openapi.json")) {
+        let (status, answer) = http_text(shop, &route.replace("default", "orders"), body).await;
+        assert!(!answer.contains(HIDDEN) && (status != 403 || !route.contains("default")), "{route}: {answer}");
+    }
+
+    // Each request of a stream needs its own permission.
+    let requests = tokio_stream::iter([to("orders"), to(HIDDEN)]);
+    let mut answers = LogClient::new(shop.clone()).produce_stream(requests).await.unwrap().into_inner();
+    assert_eq!(answers.message().await.unwrap().unwrap().count, 1);
+    assert_eq!(answers.message().await.unwrap_err().code(), Code::PermissionDenied);
+}

@@ -1,0 +1,152 @@
+//! Topics and partitions on the command line.
+
+use crate::cluster::{Cluster, within};
+use crate::node::{Node, SOON, text};
+use crate::process::{LogFile, Process};
+use crate::typed::User;
+use seedlog_client::{Client, TopicChange, partition_of_key};
+use serde_json::json;
+
+/// Starts a command whose stdout is the file `out`.
+fn follow(user: &User, line: &str) -> Process {
+    let (log, out) = (LogFile::new("consume"), std::fs::File::create(user.path("out")).unwrap());
+    Process { child: user.command(line).stdout(out).stderr(log.writer()).spawn().unwrap(), log }
+}
+
+/// Waits until the file `out` has `count` lines, and returns them sorted.
+fn followed(user: &User, count: usize) -> Vec<String> {
+    let out = within(SOON, || Some(user.read("out")).filter(|out| out.matches('\n').count() >= count));
+    let mut lines: Vec<String> = out.lines().map(str::to_owned).collect();
+    lines.sort();
+    lines
+}
+
+#[test]
+fn a_reader_follows_all_partitions_also_later_ones_until_the_topic_is_deleted() {
+    let cluster = Cluster::start(&[]);
+    let user = User::of(cluster.text(1, "rpc_addr"));
+    let created = user.must("topic create orders --partitions 3 --max-age 7d");
+    assert_eq!(created, "created the topic \"orders\" with 3 partitions; retention: at most 7d old\n");
+    let wanted = format!("1 record acknowledged, partition {}, offset 0\n", partition_of_key(b"customer-7", 3));
+    assert_eq!(user.must("produce -t orders -k customer-7 -m paid"), wanted);
+    let mut reader = follow(&user, "consume -t orders --follow");
+    let answer = cluster.http(2, "POST", "/v1/topics/orders/records", r#"{"record":{"value_text":"hello"}}"#);
+    assert_eq!(answer.status, 200, "{answer:?}");
+    assert_eq!(followed(&user, 2), ["hello", "paid"]);
+
+    assert_eq!(user.must("topic set orders --partitions 4"), "partitions: 4\n");
+    user.must("produce -t orders -p 3 -m later");
+    assert_eq!(followed(&user, 3), ["hello", "later", "paid"]);
+
+    user.fails("topic delete orders", 2, "to delete the topic \"orders\" and its 3 records, about ");
+    assert_eq!(user.json("topic delete orders --yes")["records"], 3);
+    assert_eq!(user.must("produce -t orders -m a -m b -m c"), "3 records acknowledged, offsets 0..3\n");
+    assert_eq!(within(SOON, || reader.child.try_wait().unwrap()).code(), Some(1));
+    assert!(reader.log.read().contains("the topic \"orders\" was deleted"));
+    assert_eq!(followed(&user, 3), ["hello", "later", "paid"]);
+    assert_eq!([user.must("consume -t orders"), user.must("consume")], ["a\nb\nc\n", ""]);
+}
+
+#[test]
+fn each_partition_has_its_own_offsets_and_each_topic_its_own_settings() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create t --partitions 3");
+    user.must("produce -t t -p 2 -m c -m d --expect-offset 0");
+    user.must("produce -t t -p 0 -m a -m b");
+    for (flags, wanted) in [
+        ("-e", "0:0=a,0:1=b,2:0=c,2:1=d,"),
+        ("--from -1h -n 3", "0:0=a,0:1=b,2:0=c,"),
+        ("--from -1", "0:1=b,2:1=d,"),
+        ("--from latest", ""),
+        ("-p 1", ""),
+        ("-p 2 --from 1 --follow -n 1", "2:1=d,"),
+    ] {
+        assert_eq!(user.must(&format!("consume -t t --format %p:%o=%s, {flags}")), wanted, "{flags}");
+    }
+    let _reader = follow(&user, "consume -t t --from -1 --follow");
+    assert_eq!(followed(&user, 2), ["b", "d"]);
+    assert_eq!(user.json("consume -t t -p 2 -n 1")["partition"], 2);
+
+    user.must("topic trim t 1 -p 2 --yes");
+    assert_eq!(user.must("consume -t t"), "a\nb\nd\n");
+    user.must("topic fence t 7 --required");
+    user.fails("produce -t t -m x", 1, "a fencing token is required");
+    user.must("produce -m x");
+    let listed = user.must("topic list");
+    assert!(listed.contains("\ndefault  1           1  ") && listed.contains("\nt        3           3  "), "{listed}");
+}
+
+#[test]
+fn a_mistake_is_named_and_creates_no_topic() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create orders --partitions 3");
+    let before = user.json("topic list")["topics"].take();
+    for (line, code, wanted) in [
+        ("topic create orders", 1, "exists already"),
+        ("topic create a/b", 2, "cannot name a topic"),
+        ("topic create none --partitions 0", 1, "partition"),
+        ("topic create many --partitions 4294967295", 1, "10000"),
+        ("topic set orders --partitions 2 --max-age 1d", 1, "partitions"),
+        ("topic set default --partitions 2", 1, "default"),
+        ("topic delete default --yes", 2, "cannot be deleted"),
+        ("topic trim orders 0", 2, "has 3 partitions: name one of them with --partition"),
+        ("topic describe ordrs", 1, "did you mean \"orders\"?"),
+        ("consume -t ordrs --follow", 1, "did you mean \"orders\"?"),
+        ("consume -t orders -p 3", 2, "has no partition 3"),
+        ("produce -t orders -p 3 -m a", 2, "has no partition 3"),
+        ("produce -t ordrs -p 1 -m a", 1, "did you mean \"orders\"?"),
+        ("produce -t ordrs --expect-offset 5 -m a", 1, "did you mean \"orders\"?"),
+        ("produce -t orders --expect-offset 0 -m a", 2, "name one of them with --partition"),
+    ] {
+        user.fails(line, code, wanted);
+    }
+    assert_eq!(user.json("topic list")["topics"], before);
+}
+
+#[test]
+fn no_partition_gets_a_line_after_one_that_is_too_long() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create t --partitions 3");
+    let lines: String = (0..20).map(|key| format!("{key}:v\n")).collect();
+    user.write("f", &lines);
+    let summary = user.json("produce -t t -K : f");
+    assert_eq!(json!([summary["acked"], summary["partitions"], summary["first_offset"]]), json!([20, [0, 1, 2], null]));
+    user.write("f", &format!("{lines}k:{}\n{lines}", "x".repeat(1 << 20)));
+    user.fails("produce -t t -K : f", 1, "line 21 has more than 1048576 bytes");
+    assert_eq!(user.json("topic describe t")["records"], 40);
+}
+
+#[tokio::test]
+async fn a_mirrored_topic_takes_records_once_it_is_writable() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    let settings = TopicChange { mirror_of: Some("source".to_owned()), ..TopicChange::default() };
+    Client::connect(&node.rpc).unwrap().topic("t").create_topic(settings).await.unwrap();
+    assert_eq!(user.json("topic set t --max-age 1d")["mirror_of"], "source");
+    user.fails("produce -t t -m a", 1, "seedlog topic set t --writable");
+    assert_eq!(user.must("topic set t --writable"), "writable: yes\n");
+    user.must("produce -t t -m a");
+}
+
+#[test]
+fn status_and_doctor_name_a_topic_that_holds_back_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let node =
+        Node::agent(&["--data-dir", dir.path().to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &[]);
+    let user = User::of(&node.rpc);
+    user.must("produce -t audit -m old");
+    user.write("f", &format!("{}\n", "x".repeat(200_000)).repeat(60));
+    user.must("produce -t clicks f");
+    assert!(!user.must("status").contains("held back"));
+    user.must("topic trim clicks 60 --yes");
+    within(SOON, || user.must("status").contains("the oldest segment has records of the topic audit.").then_some(()));
+    let found = text(&user.command("doctor").output().unwrap().stdout);
+    assert!(found.contains("SPACE_HELD_BACK") && found.contains("audit"), "{found}");
+    user.must("topic delete audit --yes");
+    within(SOON, || {
+        (user.json("topic list")["segments"] == 1 && !user.must("status").contains("held back")).then_some(())
+    });
+}

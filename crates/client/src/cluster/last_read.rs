@@ -1,0 +1,39 @@
+//! Notices that a tail would continue in another history of its partition.
+//!
+//! If a data directory goes back to an earlier copy, the cluster keeps its id and gives the same offsets, and even the
+//! same terms, to other records.
+
+use crate::client::Client;
+use crate::error::Error;
+use seedlog_api::v1::Record;
+
+/// Identifies the last record that a tail has read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LastRead {
+    pub offset: u64,
+    pub term: u64,
+    pub append_time_ms: i64,
+}
+
+impl LastRead {
+    pub fn of(record: &Record) -> LastRead {
+        LastRead { offset: record.offset, term: record.term, append_time_ms: record.append_time_ms }
+    }
+
+    /// Reads the record again. A trimmed record cannot be compared, and passes.
+    ///
+    /// # Errors
+    /// [`Error::OtherHistory`] if the server has another record there, or if the partition ends earlier.
+    pub async fn check(self, client: &Client) -> Result<(), Error> {
+        let is_same = match client.consume(self.offset).await {
+            Ok(record) => LastRead::of(&record) == self,
+            Err(error) => match error.out_of_range().ok_or(error)? {
+                kept if kept.contains(&self.offset) => {
+                    return Err(Error::BadAnswer { what: "no record at a valid offset" });
+                }
+                kept => self.offset < kept.start,
+            },
+        };
+        if is_same { Ok(()) } else { Err(Error::OtherHistory { offset: self.offset }) }
+    }
+}

@@ -1,0 +1,198 @@
+//! The batches of a producer for one partition, and the rules for giving them up.
+//!
+//! The log accepts no gap in the sequences. So if it certainly lacks the first batch, it also lacks all later ones.
+//! Only then may batches get other sequences, and they get them in a new epoch, in which no late request counts.
+
+use super::batch::{Batch, Results};
+use crate::client::Produced;
+use crate::cluster::options::ProducerOptions;
+use crate::error::{Error, Outcome};
+use seedlog_api::ApiError;
+use seedlog_records::ProducerSequence;
+use seedlog_runtime::clock::Instant;
+use std::collections::VecDeque;
+
+#[derive(Debug, Default)]
+pub struct Queue {
+    pub batches: VecDeque<Batch>,
+    /// The id, the epoch and the sequence of the first batch. `None`: the queue begins anew with the producer's id.
+    pub position: Option<ProducerSequence>,
+    /// The id with which the queue must not begin anew: the log has forgotten it, or its epochs are used up.
+    pub spent_id: Option<u64>,
+    /// The number of records before the first batch that are in the log.
+    pub written: u64,
+    /// So many batches, from the first one on, were sent since the last [`Queue::rewind`].
+    pub sent: usize,
+    /// So many of these have an answer, and stay because the first one failed.
+    answered: usize,
+    /// Why the log refused the first batch, if another try cannot help.
+    pub refusal: Option<Error>,
+}
+
+impl Queue {
+    pub fn at(position: Option<ProducerSequence>) -> Queue {
+        Queue { position, ..Queue::default() }
+    }
+
+    /// Takes the answer to the oldest unanswered batch. `was_first`: the log had all earlier batches when this one was
+    /// sent.
+    ///
+    /// # Errors
+    /// The error of the answer, also if the answer does not fit the batch.
+    pub fn answer(
+        &mut self,
+        answer: Result<Produced, Error>,
+        was_first: bool,
+        results: &mut Results,
+    ) -> Result<(), Error> {
+        let batch = &mut self.batches[self.answered];
+        let answer = match answer {
+            Ok(produced) if produced.count != batch.count() => {
+                Err(Error::BadAnswer { what: "an answer for a different number of records" })
+            }
+            answer => answer,
+        };
+        match &answer {
+            Ok(produced) if self.answered == 0 => {
+                self.sent -= 1;
+                results.written(self.pop_written().callers, *produced);
+                return Ok(());
+            }
+            // The batch may have reached the leader before the previous one.
+            Err(Error::Server(ApiError::SequenceGap { .. } | ApiError::ExpectedOffset { .. })) if !was_first => {}
+            Err(error) if error.outcome() == Outcome::NotWritten => {
+                if self.answered == 0 && !error.is_passing() {
+                    self.refusal = Some(error.clone());
+                }
+            }
+            _ => batch.maybe_written = true,
+        }
+        self.answered += 1;
+        answer.map(|_| ())
+    }
+
+    fn pop_written(&mut self) -> Batch {
+        let batch = self.batches.pop_front().expect("the caller has seen the batch");
+        self.position = self.position.map(|position| position.after(batch.count()));
+        self.written += u64::from(batch.count());
+        batch
+    }
+
+    /// No further answer comes. The next batch to send is the first one.
+    pub fn rewind(&mut self) {
+        self.batches.range_mut(self.answered..self.sent).for_each(|batch| batch.maybe_written = true);
+        (self.sent, self.answered) = (0, 0);
+    }
+
+    /// Whether the log may have the first batch, now or later.
+    pub fn is_in_doubt(&self) -> bool {
+        self.sent > 0 || self.batches.front().is_some_and(|first| first.maybe_written)
+    }
+
+    /// Whether a batch stays only so that the later ones keep their sequences.
+    pub fn has_abandoned(&self) -> bool {
+        self.batches.front().is_some_and(|first| first.callers.is_empty())
+    }
+
+    /// Decides what follows from the refusal of the first batch. No batch is in flight.
+    ///
+    /// # Errors
+    /// If the producer must end.
+    pub fn recover(&mut self, options: &ProducerOptions, results: &mut Results) -> Result<(), Error> {
+        use ApiError::*;
+        let Some(error) = self.refusal.take() else { return Ok(()) };
+        let resumes = options.resume.is_some();
+        match &error {
+            Error::Server(SequenceTooOld { expected, .. }) if resumes => {
+                self.skip_to(*expected as u32, &error, results)
+            }
+            _ if self.is_in_doubt() => return Err(error),
+            Error::Server(ProducerForgotten { .. }) if !resumes => self.renumber(None),
+            Error::Server(refused) if refused.is_final_for_the_producer() => return Err(error),
+            // One record may be the cause. Halve the batch, until only this record fails.
+            Error::Server(RecordTooLarge { .. } | BatchTooLarge { .. } | Malformed { .. })
+                if self.batches[0].callers.len() > 1 =>
+            {
+                self.split_first(self.batches[0].callers.len() / 2);
+                // More than five batches could be in doubt now, and the log would not know all their offsets. A
+                // producer that resumes needs no offsets.
+                if !resumes {
+                    self.raise_epoch();
+                }
+            }
+            _ if options.continue_on_error => {
+                results.failed(std::mem::take(&mut self.batches[0].callers), &error, false);
+                self.raise_epoch();
+            }
+            _ => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn split_first(&mut self, at: usize) {
+        let rest = self.batches[0].split_off(at);
+        self.batches.insert(1, rest);
+    }
+
+    /// The log has the records before the sequence `expected` from an earlier run, in other batches. Their result is
+    /// `error`.
+    fn skip_to(&mut self, expected: u32, error: &Error, results: &mut Results) {
+        while let (Some(position), Some(first)) = (self.position, self.batches.front())
+            && let known @ 1.. = position.records_until(expected)
+        {
+            if known < first.count() {
+                self.split_first(known as usize);
+            }
+            results.settle(self.pop_written().callers, |_| Err(error.clone()));
+        }
+    }
+
+    fn raise_epoch(&mut self) {
+        let position = self.position.filter(|position| position.epoch < ProducerSequence::EPOCH_MAX);
+        self.renumber(position.map(|position| ProducerSequence { epoch: position.epoch + 1, sequence: 0, ..position }));
+    }
+
+    /// Numbers the batches from `position` on, or with another id, and drops those for which no caller waits.
+    pub fn renumber(&mut self, position: Option<ProducerSequence>) {
+        assert!(!self.is_in_doubt(), "the log would append the first batch twice");
+        if let (Some(before), None) = (self.position, position) {
+            self.spent_id = Some(before.id);
+        }
+        self.position = position;
+        self.batches.retain(|batch| !batch.callers.is_empty());
+        self.batches.iter_mut().for_each(|batch| (batch.was_sent, batch.maybe_written) = (false, false));
+    }
+
+    /// When the oldest batch fails that is not in flight.
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.batches.range(self.sent..).find(|batch| !batch.callers.is_empty()).map(|batch| batch.deadline)
+    }
+
+    /// Fails the batches that are due and not in flight. While the first batch is in doubt, each batch that was sent
+    /// stays and will be sent again, so its outcome is unknown.
+    pub fn give_up(&mut self, is_due: impl Fn(Instant) -> bool, last: &Error, results: &mut Results) {
+        if !self.next_deadline().is_some_and(&is_due) {
+            return;
+        }
+        if !self.is_in_doubt() && self.batches[0].was_sent {
+            self.raise_epoch();
+        }
+        for batch in
+            self.batches.range_mut(self.sent..).take_while(|batch| batch.callers.is_empty() || is_due(batch.deadline))
+        {
+            results.failed(std::mem::take(&mut batch.callers), last, batch.was_sent);
+        }
+        self.batches.retain(|batch| batch.was_sent || !batch.callers.is_empty());
+    }
+
+    /// Fails all batches. With `resumes`, another run may fill a gap before a late request arrives.
+    pub fn end(&mut self, why: &Error, resumes: bool, results: &mut Results) {
+        self.rewind();
+        self.refusal = None;
+        let mut maybe_written = true;
+        for batch in self.batches.drain(..) {
+            maybe_written = batch.maybe_written && (maybe_written || resumes);
+            results.failed(batch.callers, why, maybe_written);
+        }
+    }
+}

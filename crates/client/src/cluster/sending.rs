@@ -1,0 +1,219 @@
+//! The task of a producer: sends batches over a stream to the leader, and opens a new stream when the old one ends.
+
+use super::options::ProducerOptions;
+use super::pipeline::Pipeline;
+use super::resolver::{Picked, Resolver};
+use super::tries::{PAUSE_LEAST, next_pause};
+use crate::client::Client;
+use crate::error::Error;
+use crate::produce_stream::{ProduceResults, ProduceSender};
+use crate::target::Target;
+use crate::topics::present;
+use seedlog_runtime::clock::{self, Instant};
+use seedlog_trace::Context;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// What a producer shares with its task.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub pipeline: Mutex<Pipeline>,
+    /// Notified when there is more to send, and when the producer is dropped.
+    pub work: Notify,
+    /// The producer was dropped.
+    pub closed: AtomicBool,
+    /// Notified when the pipeline may have ended.
+    pub over: Notify,
+    pub options: ProducerOptions,
+}
+
+impl Shared {
+    pub fn pipeline(&self) -> MutexGuard<'_, Pipeline> {
+        self.pipeline.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until there is something to send. Returns false if the producer was dropped and has nothing left.
+    async fn has_work(&self) -> bool {
+        loop {
+            if !self.pipeline().is_empty() {
+                return true;
+            }
+            if self.closed.load(Ordering::Acquire) {
+                return false;
+            }
+            self.work.notified().await;
+        }
+    }
+}
+
+pub(super) struct Sending {
+    resolver: Arc<Resolver>,
+    shared: Arc<Shared>,
+    /// Has the id of the topic from the first description on.
+    target: Target,
+    trace: Option<Context>,
+    /// When to ask again whether the topic has more partitions.
+    describe_at: Option<Instant>,
+}
+
+/// Ends the pipeline when the task ends for any reason, so that no caller waits forever.
+impl Drop for Sending {
+    fn drop(&mut self) {
+        let unsettled = self.shared.pipeline().len();
+        if unsettled > 0 {
+            tracing::error!(
+                records = unsettled,
+                "the runtime ends before the producer knows that its records are in the log"
+            );
+        }
+        self.shared.pipeline().end(&Error::StreamEnded);
+        self.shared.over.notify_one();
+    }
+}
+
+impl Sending {
+    pub fn new(resolver: Arc<Resolver>, shared: Arc<Shared>, target: Target, trace: Option<Context>) -> Sending {
+        Sending { resolver, shared, target, trace, describe_at: None }
+    }
+
+    pub async fn run(mut self) {
+        let shared = self.shared.clone();
+        let mut pause = PAUSE_LEAST;
+        // The number of failures since the last acknowledgement.
+        let mut failures = 0;
+        let mut last = Error::NoServer { why: "the client asked none in time".to_owned() };
+        while shared.has_work().await {
+            shared.pipeline().expire(clock::now(), &last);
+            let Some(deadline) = shared.pipeline().next_deadline() else { continue };
+            let mut acked = false;
+            let left = self.attempt(deadline, &last, &mut acked).await;
+            if acked {
+                (failures, pause) = (0, PAUSE_LEAST);
+            }
+            if let Err(error) = left {
+                failures += 1;
+                let once_more = failures < self.resolver.count();
+                shared.pipeline().broken(&error, clock::now(), once_more);
+                shared.over.notify_one();
+                last = shared.pipeline().most_telling(&error);
+            }
+            if !acked {
+                clock::sleep(next_pause(&mut pause)).await;
+            }
+        }
+    }
+
+    /// Uses one server for as long as possible.
+    async fn attempt(&mut self, deadline: Instant, last: &Error, acked: &mut bool) -> Result<(), Error> {
+        let Picked { address, client } = self.resolver.for_produce(deadline).await?;
+        let left = match self.open(client).await {
+            Ok(stream) => self.stream(&address, stream, last, acked).await,
+            Err(error) => Err(error),
+        };
+        self.resolver.noted(&address, left)
+    }
+
+    fn needs_description(&self, pipeline: &Pipeline) -> bool {
+        pipeline.needs_description() || (!pipeline.is_empty() && self.describe_at.is_some_and(|at| at <= clock::now()))
+    }
+
+    /// Asks for the partitions and for an id, as far as they are needed, and opens a stream.
+    async fn open(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
+        if self.needs_description(&self.shared.pipeline()) {
+            let described = client.clone().with_target(self.target.clone()).describe_for_produce(None).await?;
+            let topic = present(described.topic)?;
+            self.target.topic_id = Some(topic.id);
+            let may_grow = !self.target.is_default() && self.shared.options.resume.is_none();
+            self.describe_at = may_grow.then(|| clock::now() + self.resolver.refresh_every());
+            let mut pipeline = self.shared.pipeline();
+            pipeline.described(&topic.name, topic.partitions.len(), described.batch_bytes_max);
+            pipeline.ended().cloned().map_or(Ok(()), Err)?;
+        }
+        if self.shared.pipeline().needs_id() {
+            let id = client.register_producer().await?;
+            self.shared.pipeline().registered(id);
+        }
+        client.with_target(self.target.clone()).within(self.trace.clone()).produce_stream().await
+    }
+
+    /// Sends batches and reads answers over one stream. Returns without an error only while no batch is in flight.
+    /// `last` is the error for records whose deadline ends in the meantime.
+    async fn stream(
+        &self,
+        address: &str,
+        (sender, mut results): (ProduceSender, ProduceResults),
+        last: &Error,
+        acked: &mut bool,
+    ) -> Result<(), Error> {
+        let shared = &self.shared;
+        let answering = async {
+            while let Some(answer) = results.next().await {
+                let is_written = answer.is_ok();
+                shared.pipeline().answered(answer, clock::now())?;
+                *acked |= is_written;
+                // Another batch may be sent now, perhaps to another server.
+                shared.work.notify_one();
+            }
+            Err(results.take_ended_idle().unwrap_or(Error::StreamEnded))
+        };
+        // Batches in flight have a deadline for their answer. Records that are not in flight need this one.
+        let expiring = async {
+            if !shared.pipeline().expires() {
+                std::future::pending::<()>().await;
+            }
+            loop {
+                let deadline = shared.pipeline().next_deadline();
+                match deadline {
+                    Some(deadline) => clock::sleep_until(deadline).await,
+                    // A record that comes later has a later deadline.
+                    None => clock::sleep(shared.options.delivery_timeout).await,
+                }
+                shared.pipeline().expire(clock::now(), last);
+                // The expired record may have been the last one.
+                shared.work.notify_one();
+            }
+        };
+        seedlog_runtime::select! {
+            left = self.send(address, sender) => left,
+            left = answering => left,
+            never = expiring => never,
+        }
+    }
+
+    /// Sends batches until the producer is done, another server leads, or [`Sending::open`] has something to ask.
+    async fn send(&self, address: &str, mut sender: ProduceSender) -> Result<(), Error> {
+        let shared = &self.shared;
+        // Each stream sends what is ready when it opens, however long the opening took.
+        let mut has_waited = false;
+        loop {
+            let is_best = self.resolver.best_for_produce().is_none_or(|best| best == address);
+            let next = {
+                let mut pipeline = shared.pipeline();
+                let is_done = shared.closed.load(Ordering::Acquire) && pipeline.is_empty();
+                let asks = self.needs_description(&pipeline);
+                let leaves = !is_best || is_done || pipeline.needs_id();
+                let next = pipeline.next(leaves || (asks && has_waited));
+                if (leaves || asks) && pipeline.is_idle() {
+                    return Ok(());
+                }
+                next
+            };
+            let Some(batch) = next else {
+                shared.work.notified().await;
+                has_waited = true;
+                continue;
+            };
+            if let Some(span) = batch.trace {
+                sender.next_within(span);
+            }
+            sender.set_partition(batch.partition);
+            let request = batch.conditions.request(&batch.records, shared.options.compression)?;
+            match sender.send_request(request).await.inspect_err(|_| shared.pipeline().not_taken()) {
+                // The result of an earlier request has the reason.
+                Err(Error::StreamEnded) => std::future::pending().await,
+                sent => sent?,
+            }
+        }
+    }
+}

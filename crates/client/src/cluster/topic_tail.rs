@@ -1,0 +1,264 @@
+//! Reads all partitions of a topic, with a bounded number of calls.
+//!
+//! A stream for each partition would exceed the server's limit of streams, and unread streams would fill the window of
+//! their connection. So each read is a call, and a task receives its answer.
+
+use super::Cluster;
+use super::last_read::LastRead;
+use crate::client::{Fetch, Start};
+use crate::error::Error;
+use crate::tail::Received;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{Record, StoredBatch, Topic};
+use seedlog_runtime::Task;
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+/// The most reads at a time. With at most so many partitions, a read waits at the end of each one.
+const READS_MAX: usize = 16;
+const READ_BYTES: u32 = 512 << 10;
+/// How often the tail asks for added partitions.
+const ASK_FOR_PARTITIONS: Duration = Duration::from_secs(1);
+/// With more than `READS_MAX` partitions: how often the tail asks which of them have new records.
+const ASK_FOR_RECORDS: Duration = Duration::from_millis(100);
+/// Between two reads, a connection can be lost and made again without an error. So after a longer pause than this, and
+/// after each failure, a read first compares the last record. No node is replaced in a shorter time.
+const UNCHECKED_PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Why a [`TopicTail`] has no next record.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{error}", partition.map_or(String::new(), |number| format!("partition {number}: ")))]
+pub struct TailError {
+    /// The partition whose read failed. `None` if the question for the partitions failed.
+    pub partition: Option<u32>,
+    pub error: Error,
+}
+
+/// The records of all partitions of a topic, including future records and future partitions. Each record comes once,
+/// and those of one partition come in order. The tail keeps at most 17 answers, each of about 512 KiB or one batch.
+pub struct TopicTail {
+    cluster: Cluster,
+    /// Where a partition starts that the tail learns of.
+    start: Start,
+    places: BTreeMap<u32, Place>,
+    /// The partitions that wait for a read, and the reads under way, the oldest first.
+    due: VecDeque<u32>,
+    reads: VecDeque<(u32, Task<Read>)>,
+    asking: Option<Task<Result<Topic, Error>>>,
+    is_described: bool,
+    /// The answer from which the next records come, and its partition.
+    received: Received,
+    current: u32,
+}
+
+/// The answer to a read, and when it came.
+type Read = (Result<Vec<StoredBatch>, Error>, Instant);
+
+/// The position in one partition.
+struct Place {
+    /// The next record for the caller, and where the next read starts.
+    next: Start,
+    read_from: Start,
+    /// No record to read is before this offset. `None`: only a read can tell.
+    read_to: Option<u64>,
+    /// The end of the partition in the last description.
+    end: u64,
+    /// The partition is in `due` or in `reads`.
+    is_planned: bool,
+    /// The record before `read_from`, if the tail has read it.
+    last: Option<LastRead>,
+    /// When the last read ended, unless it failed.
+    answered: Option<Instant>,
+}
+
+impl Place {
+    fn at(start: Start, read_to: Option<u64>) -> Place {
+        Place { next: start, read_from: start, read_to, end: 0, is_planned: false, last: None, answered: None }
+    }
+}
+
+impl TopicTail {
+    pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
+        let (places, due, reads, received) = Default::default();
+        TopicTail { cluster, start, places, due, reads, asking: None, is_described: false, received, current: 0 }
+    }
+
+    /// Waits for the next record of any partition. Dropping the future loses no record.
+    ///
+    /// # Errors
+    /// Those of [`ClusterTail::next`](super::ClusterTail::next). The caller may call `next` again, also after
+    /// [`TopicTail::seek`].
+    pub async fn next(&mut self) -> Result<Record, TailError> {
+        loop {
+            if let Some(record) = self.received.pop() {
+                let record = record.map_err(|error| TailError { partition: Some(self.current), error })?;
+                self.place(self.current).next = Start::Offset(record.offset + 1);
+                return Ok(record);
+            }
+            poll_fn(|context| self.poll_answer(context)).await?;
+            self.begin_reads();
+        }
+    }
+
+    /// Makes the record at `offset` the next one of its partition.
+    pub fn seek(&mut self, partition: u32, offset: u64) {
+        if self.places.insert(partition, Place::at(Start::Offset(offset), None)).is_some() {
+            self.due.retain(|due| *due != partition);
+            self.reads.retain(|(read, _)| *read != partition);
+        }
+        if self.current == partition {
+            self.received = Received::default();
+        }
+        self.plan(partition);
+    }
+
+    /// The offset of the next record of the partition, if it is known.
+    pub fn offset(&self, partition: u32) -> Option<u64> {
+        self.places.get(&partition)?.next.offset()
+    }
+
+    /// The id of the topic, once it is known. The tail never reads another topic with the same name.
+    pub fn topic_id(&self) -> Option<u32> {
+        self.cluster.target.topic_id
+    }
+
+    fn place(&mut self, partition: u32) -> &mut Place {
+        self.places.get_mut(&partition).expect("no place is removed")
+    }
+
+    fn reads_wait(&self) -> bool {
+        self.places.len() <= READS_MAX
+    }
+
+    /// Queues a read of the partition, if it needs one.
+    fn plan(&mut self, partition: u32) {
+        let reads_wait = self.reads_wait();
+        let place = self.place(partition);
+        if !place.is_planned && (reads_wait || place.read_to.is_none_or(|offset| offset < place.end)) {
+            place.is_planned = true;
+            self.due.push_back(partition);
+        }
+    }
+
+    fn begin_reads(&mut self) {
+        let options = &self.cluster.options;
+        let wait = match options.call_timeout {
+            _ if !self.reads_wait() => Duration::ZERO,
+            Duration::ZERO => options.idle_timeout,
+            // Each try of the call waits again.
+            call_timeout => options.idle_timeout.min(call_timeout / 4),
+        };
+        while self.is_described
+            && self.reads.len() < READS_MAX
+            && let Some(partition) = self.due.pop_front()
+        {
+            let (cluster, start) = (self.cluster.partition(partition), self.places[&partition].read_from);
+            let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
+            let Place { last, answered, .. } = self.places[&partition];
+            let was_tried = AtomicBool::new(false);
+            let read = move |client: crate::Client| {
+                let checks = was_tried.swap(true, Ordering::Relaxed)
+                    || answered.is_none_or(|answered| clock::now() - answered > UNCHECKED_PAUSE_MAX);
+                async move {
+                    if let Some(last) = last.filter(|_| checks) {
+                        last.check(&client).await?;
+                    }
+                    client.fetch_batches(fetch).await
+                }
+            };
+            let reading = Task::spawn(async move { (cluster.read(read, wait).await, clock::now()) });
+            self.reads.push_back((partition, reading));
+        }
+    }
+
+    /// Handles the next description or the next answer to a read.
+    fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
+        self.begin_reads();
+        let pause = if self.reads_wait() { ASK_FOR_PARTITIONS } else { ASK_FOR_RECORDS };
+        let asking = self.asking.get_or_insert_with(|| {
+            let (cluster, pauses) = (self.cluster.clone(), self.is_described);
+            Task::spawn(async move {
+                if pauses {
+                    clock::sleep(pause).await;
+                }
+                cluster.info().await
+            })
+        });
+        if let Poll::Ready(topic) = Pin::new(asking).poll(context) {
+            self.asking = None;
+            return Poll::Ready(
+                topic.map(|topic| self.described(&topic)).map_err(|error| TailError { partition: None, error }),
+            );
+        }
+        for (index, (partition, task)) in self.reads.iter_mut().enumerate() {
+            let (partition, Poll::Ready(read)) = (*partition, Pin::new(task).poll(context)) else { continue };
+            self.reads.remove(index);
+            let taken = self.take(partition, read);
+            self.plan(partition);
+            return Poll::Ready(taken.map_err(|error| TailError { partition: Some(partition), error }));
+        }
+        Poll::Pending
+    }
+
+    fn described(&mut self, topic: &Topic) {
+        self.cluster.target.topic_id = Some(topic.id);
+        for (number, partition) in (0..).zip(&topic.partitions) {
+            let end = partition.next_offset;
+            let new = match self.start {
+                Start::Latest => Place::at(Start::Offset(end), Some(end)),
+                Start::Offset(offset) => Place::at(self.start, (offset == end).then_some(end)),
+                Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
+            };
+            let place = self.places.entry(number).or_insert(new);
+            if end < place.end {
+                // The server is behind, or the partition has lost records.
+                place.read_to = None;
+            }
+            place.end = end;
+        }
+        (0..topic.partitions.len() as u32).for_each(|partition| self.plan(partition));
+        // All records of a partition that is added later are new.
+        if matches!(self.start, Start::Latest | Start::Offset(_)) {
+            self.start = Start::Offset(0);
+        }
+        self.is_described = true;
+    }
+
+    fn take(&mut self, partition: u32, (read, answered): Read) -> Result<(), Error> {
+        let place = self.place(partition);
+        (place.is_planned, place.answered) = (false, None);
+        match read {
+            Ok(batches) => {
+                let end = crate::tail::end_of(&batches, place.read_from.offset())?;
+                (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
+                place.answered = Some(answered);
+                place.last = batches.last().map(|it| LastRead {
+                    offset: end - 1,
+                    term: it.term,
+                    append_time_ms: it.append_time_ms,
+                });
+                (self.received, self.current) = (Received::new(batches), partition);
+            }
+            // The read began at the end of the partition.
+            Err(Error::Server(ApiError::OffsetOutOfRange { asked, first, next }))
+                if (first..=next).contains(&asked) =>
+            {
+                (place.read_to, place.answered) = (Some(asked), Some(answered));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for TopicTail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TopicTail").field("target", &self.cluster.target).finish_non_exhaustive()
+    }
+}

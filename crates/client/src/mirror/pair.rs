@@ -1,0 +1,135 @@
+//! A topic of the source and its copy, and whether the mirror may continue this copy. This module does no I/O.
+
+use super::error::MirrorError;
+use seedlog_api::v1::{Partition, Topic};
+use std::ops::Range;
+
+/// How far the copy of one partition is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartitionStanding {
+    pub topic: String,
+    pub partition: u32,
+    /// The offsets that the source has.
+    pub source: Range<u64>,
+    /// The offsets that the destination has. Their end is the position of the mirror.
+    pub destination: Range<u64>,
+}
+
+impl PartitionStanding {
+    /// The offsets that the source deleted before they were copied.
+    pub fn trimmed(&self) -> Option<Range<u64>> {
+        Some(self.destination.end..self.source.start).filter(|trimmed| !trimmed.is_empty())
+    }
+
+    /// The number of records that are still to be copied.
+    pub fn lag(&self) -> u64 {
+        self.source.end.saturating_sub(self.destination.end.max(self.source.start))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Pair {
+    pub source: Topic,
+    pub copy: Option<Topic>,
+    /// What the copy has in `mirror_of`: `CLUSTER_ID/TOPIC_ID` of the source.
+    pub mirror_of: String,
+}
+
+impl Pair {
+    pub fn new(source_id: &str, source: Topic, copy: Option<Topic>) -> Pair {
+        Pair { mirror_of: format!("{source_id}/{}", source.id), source, copy }
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionStanding> {
+        let offsets = |partition: &Partition| partition.first_offset..partition.next_offset;
+        self.source.partitions.iter().enumerate().map(move |(number, source)| PartitionStanding {
+            topic: self.source.name.clone(),
+            partition: number as u32,
+            source: offsets(source),
+            destination: self.copy.as_ref().and_then(|copy| copy.partitions.get(number)).map_or(0..0, offsets),
+        })
+    }
+
+    /// The copy, if it does not name this source yet.
+    pub fn foreign_copy(&self) -> Option<&Topic> {
+        self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
+    }
+
+    /// Each cluster has the topic `default`. While the source does not use its own, the destination's stays as it is.
+    pub fn is_unused_default(&self) -> bool {
+        let is_mirrored = self.copy.as_ref().is_some_and(|copy| !copy.mirror_of.is_empty());
+        self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source) && !is_mirrored
+    }
+
+    /// Checks all but the records. `claimed` is the id of the copy that this run of the mirror has written to.
+    pub fn check(&self, destination_id: &str, claimed: Option<u32>) -> Result<(), MirrorError> {
+        let topic = self.source.name.clone();
+        let Some(copy) = &self.copy else { return Ok(()) };
+        if self.source.mirror_of == format!("{destination_id}/{}", copy.id) {
+            return Err(MirrorError::MirroredBack { topic });
+        }
+        let was_taken_away = claimed == Some(copy.id);
+        match &*copy.mirror_of {
+            same if same == self.mirror_of => {}
+            "" if was_written(copy) || was_taken_away => return Err(MirrorError::Writable { topic }),
+            other if other.split('/').next() == self.mirror_of.split('/').next() => {
+                return Err(MirrorError::TopicReplaced { topic });
+            }
+            other if was_taken_away => return Err(MirrorError::OtherSource { topic, mirror_of: other.to_owned() }),
+            // A restored source has another cluster id. The last records decide whether the copy continues.
+            _ => {}
+        }
+        let (at_source, at_destination) = (self.source.partitions.len(), copy.partitions.len());
+        if at_destination > at_source {
+            return Err(MirrorError::MorePartitions { topic, at_source, at_destination });
+        }
+        match self.partitions().find(|it| it.destination.end > it.source.end) {
+            Some(PartitionStanding { partition, source, destination, .. }) => Err(MirrorError::SourceIsShorter {
+                topic,
+                partition,
+                position: destination.end,
+                source_end: source.end,
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+fn was_written(topic: &Topic) -> bool {
+    topic.partitions.iter().any(|partition| partition.next_offset > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn topic(mirror_of: &str, ends: &[u64]) -> Topic {
+        let partitions = ends.iter().map(|&next_offset| Partition { next_offset, ..Partition::default() }).collect();
+        Topic { name: "t".into(), id: 7, partitions, mirror_of: mirror_of.into(), ..Topic::default() }
+    }
+
+    #[test]
+    fn a_copy_continues_only_if_it_can_be_a_prefix_of_the_source() {
+        for (copy, claimed, wanted) in [
+            (topic("a/7", &[5]), Some(7), "Ok"),
+            (topic("", &[0]), None, "Ok"),
+            (topic("c/7", &[5, 5]), None, "Ok"),
+            (topic("", &[0]), Some(7), "Writable"),
+            (topic("", &[0, 1]), None, "Writable"),
+            (topic("a/6", &[0]), None, "TopicReplaced"),
+            (topic("c/7", &[5]), Some(7), "OtherSource"),
+            (topic("a/7", &[0, 0, 0]), None, "MorePartitions"),
+            (topic("c/7", &[5, 6]), None, "SourceIsShorter"),
+        ] {
+            let checked = Pair::new("a", topic("", &[5, 5]), Some(copy)).check("b", claimed);
+            assert!(format!("{checked:?}").contains(wanted), "{wanted}: {checked:?}");
+        }
+    }
+
+    #[test]
+    fn only_records_trimmed_before_they_were_copied_count_as_trimmed() {
+        let at = |source| PartitionStanding { topic: "t".into(), partition: 0, source, destination: 0..3 };
+        let found = [0..9, 3..9, 5..9].map(at).map(|it| (it.trimmed(), it.lag()));
+        assert_eq!(found, [(None, 6), (None, 6), (Some(3..5), 4)]);
+    }
+}

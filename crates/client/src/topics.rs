@@ -1,0 +1,107 @@
+//! Calls that describe and change topics.
+
+use crate::client::{Admin, Client};
+use crate::error::Error;
+use crate::target::Target;
+use seedlog_api::v1::{
+    ContinueAtRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, DescribeTopicResponse,
+    ListTopicsRequest, ListTopicsResponse, SetTopicRequest, Topic, TopicChange, TrimRequest,
+};
+
+impl Client {
+    /// Creates the topic of [`Client::topic`].
+    ///
+    /// # Errors
+    /// [`ApiError::TopicExists`](crate::ApiError::TopicExists), and those of [`Client::set_topic`].
+    pub async fn create_topic(&self, settings: TopicChange) -> Result<Topic, Error> {
+        let request = CreateTopicRequest { topic: self.target.topic.clone(), settings: Some(settings) };
+        let call = |mut admin: Admin, request| async move { admin.create_topic(request).await };
+        present(self.administer(request, call).await?.topic)
+    }
+
+    /// Changes all settings that `change` names, or none. Returns the topic after the change.
+    ///
+    /// # Errors
+    /// [`ApiError::TopicRefused`](crate::ApiError::TopicRefused) names the value and the limit.
+    /// [`ApiError::Fenced`](crate::ApiError::Fenced) if the topic has a newer token. If [`Error::outcome`] is unknown,
+    /// the log may have made the change.
+    pub async fn set_topic(&self, change: TopicChange) -> Result<Topic, Error> {
+        let Target { topic, topic_id, .. } = self.target.clone();
+        let call = |mut admin: Admin, request| async move { admin.set_topic(request).await };
+        present(self.administer(SetTopicRequest { topic, topic_id, change: Some(change) }, call).await?.topic)
+    }
+
+    /// Deletes the topic with all its records. Returns the topic as it was.
+    ///
+    /// # Errors
+    /// If [`Error::outcome`] is unknown, the topic may be deleted. With [`Client::topic_id`], it is safe to repeat the
+    /// call.
+    pub async fn delete_topic(&self) -> Result<Topic, Error> {
+        let Target { topic, topic_id, .. } = self.target.clone();
+        let call = |mut admin: Admin, request| async move { admin.delete_topic(request).await };
+        present(self.administer(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
+    }
+
+    /// Deletes the records of the partition before `first_offset`. Returns the new first offset, which is never past
+    /// the end of the partition.
+    ///
+    /// # Errors
+    /// If [`Error::outcome`] is unknown, the records may be deleted.
+    pub async fn trim(&self, first_offset: u64) -> Result<u64, Error> {
+        let Target { topic, topic_id, partition } = self.target.clone();
+        let call = |mut admin: Admin, request| async move { admin.trim(request).await };
+        Ok(self.administer(TrimRequest { topic, topic_id, partition, first_offset }, call).await?.first_offset)
+    }
+
+    /// Moves the end of a mirrored partition forward to `offset`, and deletes all its records.
+    ///
+    /// # Errors
+    /// [`ApiError::ExpectedOffset`](crate::ApiError::ExpectedOffset) if the partition ends later, and those of
+    /// [`Client::trim`].
+    pub async fn continue_at(&self, offset: u64) -> Result<(), Error> {
+        let Target { topic, topic_id, partition } = self.target.clone();
+        let call = |mut admin: Admin, request| async move { admin.continue_at(request).await };
+        self.administer(ContinueAtRequest { topic, topic_id, partition, offset }, call).await.map(|_| ())
+    }
+
+    /// Returns the topics that the caller may use.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn list_topics(&self) -> Result<ListTopicsResponse, Error> {
+        let call = |mut admin: Admin, request| async move { admin.list_topics(request).await };
+        self.administer(ListTopicsRequest {}, call).await
+    }
+
+    /// Returns the id, the partitions and the settings of the topic.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn info(&self) -> Result<Topic, Error> {
+        present(self.describe().await?.topic)
+    }
+
+    /// Like [`Client::info`], with the limits of the server.
+    pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
+        self.described(0, false).await
+    }
+
+    /// Like [`Client::describe`], but creates the topic if a produce would create it. With a `producer_id`, the answer
+    /// has the position of this producer in each partition.
+    ///
+    /// # Errors
+    /// [`ApiError::ProducerForgotten`](crate::ApiError::ProducerForgotten) if the log does not know the producer.
+    pub async fn describe_for_produce(&self, producer_id: Option<u64>) -> Result<DescribeTopicResponse, Error> {
+        self.described(producer_id.unwrap_or(0), true).await
+    }
+
+    async fn described(&self, producer_id: u64, for_produce: bool) -> Result<DescribeTopicResponse, Error> {
+        let Target { topic, topic_id, .. } = self.target.clone();
+        let call = |mut admin: Admin, request| async move { admin.describe_topic(request).await };
+        self.administer(DescribeTopicRequest { topic, topic_id, producer_id, for_produce }, call).await
+    }
+}
+
+pub(crate) fn present(topic: Option<Topic>) -> Result<Topic, Error> {
+    topic.filter(|topic| !topic.partitions.is_empty()).ok_or(Error::BadAnswer { what: "no topic with a partition" })
+}

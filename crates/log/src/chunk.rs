@@ -1,0 +1,123 @@
+//! Reads the frames of a segment at the positions that its index rows give.
+
+use crate::error::{Damage, ReadError};
+use crate::segment::files::Segment;
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader};
+use crate::segments::Segments;
+use bytes::{Bytes, BytesMut};
+use std::sync::Arc;
+
+/// A part of a store, read with one call.
+#[derive(Default)]
+pub(crate) struct Chunk {
+    position: u64,
+    bytes: Bytes,
+}
+
+impl Chunk {
+    const BYTES_MIN: usize = 4 << 10;
+    const BYTES_MAX: usize = 1 << 20;
+
+    /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
+    pub fn header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
+        let (mut chunk, position) = (Chunk::default(), segment.index.get(row).position);
+        chunk.read(segment, position, FRAME_HEADER_BYTES)?;
+        let header = FrameHeader::decode(&chunk.bytes, segment.salt, position);
+        Ok(header.filter(|header| header.id.index == segment.first_index + u64::from(row)))
+    }
+
+    /// The frame of the entry `index`. The caller may go on up to the entry `end`, and wants about `hint` bytes.
+    pub fn frame(
+        &mut self,
+        segments: &Segments,
+        segment: &Segment,
+        index: u64,
+        end: u64,
+        hint: usize,
+    ) -> Result<Frame, ReadError> {
+        let row = (index - segment.first_index) as u32;
+        let fault = match self.try_frame(segment, row, index, end, hint)? {
+            Ok(frame) => return Ok(frame),
+            Err(fault) => fault,
+        };
+        // Either the index row or the store is wrong. Rebuild the rows from the store and try again.
+        segments.correct_rows(segment)?;
+        self.bytes = Bytes::new();
+        match self.try_frame(segment, row, index, end, hint)? {
+            Ok(frame) => Ok(frame),
+            Err(_) => Err(ReadError::Damaged(Damage {
+                file: segment.store_path.clone(),
+                position: segment.index.get(row).position,
+                what: fault,
+                first_index: index,
+                next_index: None,
+            })),
+        }
+    }
+
+    fn try_frame(
+        &mut self,
+        segment: &Segment,
+        row: u32,
+        index: u64,
+        end: u64,
+        hint: usize,
+    ) -> Result<Result<Frame, &'static str>, ReadError> {
+        let position = segment.index.get(row).position;
+        let last_row = (end - segment.first_index) as u32 - 1;
+        // A batch keeps its whole chunk in memory, so the chunk ends where the wanted entries end.
+        let end_position = match last_row + 1 < segment.written() {
+            true => segment.index.get(last_row + 1).position,
+            false => segment.index.get(last_row).position + Self::BYTES_MIN as u64,
+        };
+        let ahead = end_position.saturating_sub(position) as usize;
+        let mut wanted = ahead.min(hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
+        // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
+        if row + 1 < segment.written() {
+            wanted = wanted
+                .max(segment.index.get(row + 1).position.saturating_sub(position).min(Self::BYTES_MAX as u64) as usize);
+        }
+        loop {
+            let held = position.checked_sub(self.position).filter(|at| *at < self.bytes.len() as u64);
+            let decoded = match held {
+                Some(at) => Frame::decode(&self.bytes.slice(at as usize..), segment.salt, position),
+                None => Err(FrameFault::Short(FRAME_HEADER_BYTES)),
+            };
+            match decoded {
+                Ok(frame) if frame.header.id.index == index => return Ok(Ok(frame)),
+                Ok(_) => return Ok(Err("an index row leads to another entry")),
+                Err(FrameFault::Header) => return Ok(Err("a frame header fails its checksum")),
+                Err(FrameFault::Payload) => return Ok(Err("a payload fails its checksum")),
+                Err(FrameFault::Short(needed)) => {
+                    if held == Some(0) && self.bytes.len() >= wanted && wanted >= needed {
+                        return Ok(Err("the file ends inside a frame"));
+                    }
+                    wanted = wanted.max(needed);
+                    self.read(segment, position, wanted)?;
+                    if self.bytes.len() < needed {
+                        return Ok(Err("the file ends inside a frame"));
+                    }
+                }
+            }
+        }
+    }
+
+    fn read(&mut self, segment: &Segment, position: u64, length: usize) -> Result<(), ReadError> {
+        let mut bytes = BytesMut::zeroed(length);
+        let mut filled = 0;
+        while filled < length {
+            let read = segment.file.read_at(&mut bytes[filled..], position.saturating_add(filled as u64));
+            match read.map_err(|error| ReadError::Io {
+                path: segment.store_path.clone(),
+                position: position + filled as u64,
+                error: Arc::new(error),
+            })? {
+                0 => break,
+                read => filled += read,
+            }
+        }
+        bytes.truncate(filled);
+        (self.position, self.bytes) = (position, bytes.freeze());
+        Ok(())
+    }
+}

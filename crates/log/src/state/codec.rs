@@ -1,0 +1,15 @@
+//! The encoding of commands and checkpoints: postcard (<https://postcard.jamesmunns.com/wire-format>). The fields of a
+//! struct stand in the order of their declaration, and a variant of an enum begins with its number. So a change of such
+//! a type changes the data format.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(value).expect("postcard encodes all types of the state")
+}
+
+/// `None` unless `bytes` are exactly what [`encode`] writes for the value.
+pub(crate) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes).ok().filter(|value| encode(value) == bytes)
+}

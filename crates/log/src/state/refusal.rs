@@ -1,0 +1,53 @@
+//! Why the fold refuses an entry. A refused entry changes nothing.
+
+use serde::{Deserialize, Serialize};
+
+/// The condition that did not hold, and the current value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Refusal {
+    #[error("expected offset {expected}, the next offset is {next}")]
+    ExpectedOffset { expected: u64, next: u64 },
+    #[error("fencing token {}: the topic has token {current}", given.map_or("(none)".into(), |given| given.to_string()))]
+    Fenced { given: Option<u64>, current: u64 },
+    #[error("sequence {sequence} is too old: sequence {expected} is next")]
+    SequenceTooOld { sequence: u64, expected: u64 },
+    #[error("sequence {sequence} leaves a gap: sequence {expected} is next")]
+    SequenceGap { sequence: u64, expected: u64 },
+    #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
+    EpochTooOld { epoch: u64, current: u64 },
+    #[error("the log does not know the producer {id}")]
+    ProducerForgotten { id: u64 },
+    #[error("another producer has this id")]
+    ProducerExists,
+    #[error("the topic was deleted")]
+    UnknownTopic,
+    #[error("the topic exists already")]
+    TopicExists,
+    #[error("only a mirror writes the topic")]
+    Mirrored,
+    #[error("the topic is writable, so no mirror may write it")]
+    NotMirrored,
+    #[error(transparent)]
+    Topic(#[from] BadTopic),
+}
+
+/// Why a topic cannot be created, changed or deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum BadTopic {
+    #[error("no topic can have this name")]
+    Name,
+    #[error("the cluster has {max} topics, which is the limit")]
+    TooManyTopics { max: usize },
+    #[error("the cluster would have {wanted} partitions, the limit is {max}")]
+    TooManyPartitions { wanted: u64, max: usize },
+    #[error("the cluster has used all its {} partition ids", u32::MAX)]
+    NoIds,
+    #[error("the topic cannot have {wanted} partitions: it needs at least {min}, and partitions cannot be removed")]
+    TooFewPartitions { wanted: u32, min: u32 },
+    #[error("the topic `default` always exists, and has one partition")]
+    Default,
+    #[error("the source of the mirror has {bytes} bytes, the limit is {max}")]
+    MirrorSource { bytes: usize, max: usize },
+    #[error("the offset is {offset}, the limit is {max}")]
+    Offset { offset: u64, max: u64 },
+}

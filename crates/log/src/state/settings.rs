@@ -1,0 +1,85 @@
+//! The settings of a topic, and changes of them.
+
+use crate::state::refusal::{BadTopic, Refusal};
+use serde::{Deserialize, Serialize};
+
+const MIRROR_OF_BYTES_MAX: usize = 64;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Settings {
+    pub retention: Retention,
+    pub fence: Fence,
+    /// The source of the mirror that writes the topic. Empty if other programs write it.
+    pub mirror_of: String,
+}
+
+/// The fencing token of a topic. The fold refuses batches with an older token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Fence {
+    pub token: u64,
+    /// The fold also refuses batches without a token.
+    pub required: bool,
+}
+
+/// The leader trims each partition that exceeds one of these limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Retention {
+    /// Length of the frames of one partition. 0 means no limit.
+    pub bytes_max: u64,
+    /// Time since the append, in milliseconds. 0 means no limit.
+    pub age_ms_max: u64,
+}
+
+impl Retention {
+    pub fn keeps_all(self) -> bool {
+        self == Retention::default()
+    }
+}
+
+/// `None` keeps a value. A new topic has one partition and the default [`Settings`].
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct TopicChange {
+    pub partitions: Option<u32>,
+    pub bytes_max: Option<u64>,
+    pub age_ms_max: Option<u64>,
+    pub fencing_token: Option<u64>,
+    pub token_required: Option<bool>,
+    pub mirror_of: Option<String>,
+}
+
+impl TopicChange {
+    /// # Errors
+    /// If the change is too long for any topic. A node does not propose such a change.
+    pub fn check(&self) -> Result<(), Refusal> {
+        let (bytes, max) = (self.mirror_of.as_ref().map_or(0, String::len), MIRROR_OF_BYTES_MAX);
+        if bytes > max { Err(BadTopic::MirrorSource { bytes, max }.into()) } else { Ok(()) }
+    }
+}
+
+impl Settings {
+    pub(crate) fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
+        change.check()?;
+        let Settings { retention, fence, mirror_of } = self;
+        let token = change.fencing_token.unwrap_or(fence.token);
+        if token < fence.token {
+            return Err(Refusal::Fenced { given: Some(token), current: fence.token });
+        }
+        Ok(Settings {
+            retention: Retention {
+                bytes_max: change.bytes_max.unwrap_or(retention.bytes_max),
+                age_ms_max: change.age_ms_max.unwrap_or(retention.age_ms_max),
+            },
+            fence: Fence { token, required: change.token_required.unwrap_or(fence.required) },
+            mirror_of: change.mirror_of.unwrap_or_else(|| mirror_of.clone()),
+        })
+    }
+
+    /// Either a mirror writes the topic or other programs do.
+    pub(crate) fn check_writer(&self, is_mirror: bool) -> Result<(), Refusal> {
+        match (is_mirror, self.mirror_of.is_empty()) {
+            (true, true) => Err(Refusal::NotMirrored),
+            (false, false) => Err(Refusal::Mirrored),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Several partitions share the segments: reads, retention and purges.
+
+use crate::common::{entry, reopen, stores, tiny};
+use bytes::Bytes;
+use seedlog_log::{Append, Checkpoint, Command, Config, Kind, Opened, PartitionState, ProducerSequence, TopicChange};
+use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+
+const THIN: u32 = 1;
+const LAST: u64 = 60;
+
+/// Each segment has ten entries, and a start checks only the last two.
+fn config() -> Config {
+    Config { segment_bytes_max: 1 << 20, index_rows_max: 10, start_check_bytes_max: 0, ..tiny() }
+}
+
+fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
+    let index = log.reader.next_index();
+    log.writer.write(&[entry(1, index, kind, payload)]).unwrap();
+    log.writer.sync().unwrap();
+    log.writer.set_committed(index);
+}
+
+/// The entries 1 to [`LAST`] have one record each, whose value is the index. The topic `thin` has four of them.
+fn two_topics() -> (SimDisk, Opened) {
+    let disk = SimDisk::new(1);
+    let mut log = reopen(&disk, &config()).unwrap();
+    write(
+        &mut log,
+        Kind::Command,
+        Command::CreateTopic { name: "thin".into(), settings: TopicChange::default() }.encode(),
+    );
+    for index in 1..=LAST {
+        let partition = u32::from([2, 7, 35, 36].contains(&index));
+        write(&mut log, Kind::Records, Append { partition, ..vec![format!("{index:02}").into()].into() }.encode());
+    }
+    (disk, log)
+}
+
+fn partition(log: &Opened, id: u32) -> PartitionState {
+    *log.writer.state().topics.partition(id).unwrap()
+}
+
+#[test]
+fn a_row_with_a_wrong_partition_or_offset_neither_hides_a_record_nor_gives_another_one() {
+    for (row, field, value) in (0..10).flat_map(|row| [(row, 4, 0), (row, 4, 1), (row, 8, 0), (row, 8, 9), (row, 0, 0)])
+    {
+        let (disk, _) = two_topics();
+        let index = disk.open(&stores(&disk)[0].with_extension("index"), OpenMode::ReadWrite).unwrap();
+        index.write_all_at(&[value, 0, 0, 0], row * 16 + field).unwrap();
+        let log = reopen(&disk, &config()).unwrap();
+        let read = log.reader.values(THIN, 0, 4, 9, usize::MAX).unwrap();
+        assert_eq!(read.iter().map(|it| &it.bytes).collect::<Vec<_>>(), ["02", "07", "35", "36"], "{row} {field}");
+    }
+}
+
+#[test]
+fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
+    let (_, log) = two_topics();
+    for (index, offset) in [(0, 0), (2, 0), (3, 1), (20, 2), (35, 2), (36, 3), (LAST + 1, 4)] {
+        assert_eq!(log.reader.age_point(&partition(&log, THIN), index).unwrap(), offset, "{index}");
+        assert_eq!(log.reader.offset_at(THIN, 0..4, index * 10).unwrap(), offset, "{index}");
+    }
+}
+
+#[test]
+fn a_size_limit_counts_only_its_partition_and_keeps_the_newest_records() {
+    let (_, log) = two_topics();
+    let record_bytes = partition(&log, THIN).appended_bytes / 4;
+    let point = |id, records| log.reader.size_point(&partition(&log, id), LAST, records * record_bytes).unwrap();
+    assert_eq!([4, 3, 2, 1].map(|records| point(THIN, records)), [0, 2, 2, 2]);
+    assert_eq!([56, 21, 20, 5, 1].map(|records| 56 - point(0, records)), [56, 21, 11, 11, 1]);
+}
+
+#[test]
+fn a_segment_goes_when_no_topic_needs_it_and_the_topic_that_needs_it_is_named() {
+    let (_, mut log) = two_topics();
+    let mut after = |command: Command| {
+        write(&mut log, Kind::Command, command.encode());
+        let topics = &log.writer.state().topics;
+        let start = log.reader.checkpoint_for_trim(topics, LAST).unwrap().map(|start| start.next_index());
+        (start, log.reader.held_back(topics, LAST, 0).unwrap().map(|held| held.topics.concat()))
+    };
+    assert_eq!(after(Command::Trim(vec![(0, 10)])), (None, None));
+    assert_eq!(after(Command::Trim(vec![(0, 50), (THIN, 1)])), (None, Some("thin".to_owned())));
+    assert_eq!(after(Command::Trim(vec![(THIN, 2)])).0, Some(30));
+    assert_eq!(after(Command::DeleteTopic { topic: THIN }).0, Some(50));
+}
+
+/// The encoding follows from the declarations of the state's types, so it can change by mistake.
+#[test]
+fn the_bytes_of_a_checkpoint_change_only_with_the_data_format() {
+    let (_, mut log) = two_topics();
+    let mut append = Append::from(vec![Bytes::new()]);
+    append.batch = append.batch.with_producer(Some(ProducerSequence { id: 9, epoch: 2, sequence: 0 }));
+    write(&mut log, Kind::Command, Command::RegisterProducer { id: 9 }.encode());
+    write(&mut log, Kind::Records, append.encode());
+    write(&mut log, Kind::Command, Command::Trim(vec![(THIN, 3)]).encode());
+    write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode());
+    let checkpoint = Checkpoint { last: log.writer.last(), state: log.writer.state().clone(), ..Default::default() };
+    assert_eq!(seedlog_log::format::crc32c(&checkpoint.encode()), 1_443_545_234);
+}

@@ -1,0 +1,47 @@
+//! Stops a follower whose leader lacks entries that the follower has applied.
+//!
+//! Raft rules this out, unless a disk has lost synced entries and its node has voted afterwards. openraft would take the
+//! follower's committed entries for the leader's, and the two nodes would serve different records at the same offsets.
+
+use crate::node::Node;
+use crate::types::{TypeConfig, entry_id};
+use openraft::raft::AppendEntriesRequest;
+use seedlog_log::EntryId;
+use tonic::Status;
+
+/// # Errors
+/// If the request shows that the leader has another history. The node has stopped then.
+pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Status> {
+    let Some(applied) = node.progress().now().last else { return Ok(()) };
+    let mut ids = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id)).map(entry_id);
+    let Some(other) = ids.find(|id| exclude_each_other(*id, applied)) else { return Ok(()) };
+    // An earlier leader can lack committed entries. openraft refuses its request.
+    if request.vote.leader_id.term < node.log_store().vote().map_or(0, |vote| vote.leader_id.term).max(applied.term) {
+        return Ok(());
+    }
+    let reason = format!(
+        "the cluster has lost committed entries: this node has applied entry {applied}, and the leader has entry {other}. \
+         The disk of another node has lost synced data. Keep this data directory, because it may have the only copy of \
+         acknowledged records: `seedlog cluster recover` makes them readable"
+    );
+    node.fail(&reason);
+    Err(Status::failed_precondition(reason))
+}
+
+/// Whether no log can have both entries. The terms in a log never decrease.
+fn exclude_each_other(a: EntryId, b: EntryId) -> bool {
+    (a.index <= b.index && a.term > b.term) || (a.index >= b.index && a.term < b.term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_term_at_an_applied_index_or_an_earlier_term_after_it_is_another_history() {
+        let applied = EntryId { term: 5, index: 9 };
+        let excluded =
+            [4, 5, 6].map(|term| [8, 9, 10].map(|index| exclude_each_other(EntryId { term, index }, applied)));
+        assert_eq!(excluded, [[false, true, true], [false; 3], [true, true, false]]);
+    }
+}

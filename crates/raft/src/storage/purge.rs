@@ -1,0 +1,94 @@
+//! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
+
+use crate::storage::applied::{Applied, Progress};
+use crate::storage::log_store::LogStore;
+use crate::storage::shared::SharedState;
+use crate::storage::state_machine::{CurrentSnapshot, Raft};
+use crate::types;
+use openraft::async_runtime::WatchReceiver as _;
+use seedlog_log::{EntryId, HeldBack};
+use seedlog_runtime::{blocking, select, watch};
+
+/// The result of the last purge.
+#[derive(Debug, Clone, Default)]
+pub struct Freed {
+    /// The node has freed what the commands before this index allow.
+    pub deleted_end: u64,
+    pub held_back: Option<HeldBack>,
+}
+
+/// Purges after each deletion of records and after each new segment, until the node stops.
+pub async fn run(
+    raft: Raft,
+    store: LogStore,
+    snapshot: CurrentSnapshot,
+    state: SharedState,
+    progress: Progress,
+    freed: watch::Sender<Freed>,
+    segment_bytes_max: u64,
+) {
+    // The newest segment may take all the space of a small disk. Only a closed segment can go.
+    let is_worth_closing = |applied: &Applied| {
+        applied.kept_records == 0 && store.reader().active_bytes() >= (segment_bytes_max / 2).min(1 << 20)
+    };
+    let (mut done, mut checked_index, mut boundary) = (0, 0, Some(0));
+    loop {
+        // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
+        // batches.
+        let has_work = |applied: &Applied| {
+            let can_purge = |last: EntryId| {
+                last.index > checked_index
+                    && (is_worth_closing(applied) || store.reader().last_boundary(last.index) > boundary)
+            };
+            applied.deleted_end > done || applied.last.is_some_and(can_purge)
+        };
+        progress.wait_for(has_work).await;
+        let (applied, topics) = {
+            let applied = state.lock().expect("no holder panics");
+            (Applied::from(&*applied), applied.state.topics.clone())
+        };
+        let index = applied.last.map_or(0, |last| last.index);
+        // An applied entry can reach this disk later. The checkpoint for the purge must come from durable entries.
+        let mut metrics = raft.metrics();
+        let ended = async { while metrics.changed().await.is_ok() {} };
+        select! {
+            () = store.durable(index) => {}
+            () = ended => return,
+        }
+        if is_worth_closing(&applied) {
+            store.close_segment(index).await;
+        }
+        boundary = store.reader().last_boundary(index);
+        let chosen = store.checkpoint_for_trim(&topics, index).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot remove the trimmed segments; the next trim tries again");
+            None
+        });
+        if let Some(checkpoint) = chosen
+            && let Some(upto) = checkpoint.last
+        {
+            snapshot.advance(checkpoint);
+            if free(&raft, &store, upto).await.is_none() {
+                return;
+            }
+        }
+        (done, checked_index) = (applied.deleted_end, index);
+        let reader = store.reader().clone();
+        let held_back = blocking(move || reader.held_back(&topics, index, segment_bytes_max.saturating_mul(2))).await;
+        freed.send(Freed { deleted_end: done, held_back: held_back.unwrap_or_default() });
+    }
+}
+
+/// Purges the log up to `upto`. Returns `None` if the node stopped.
+async fn free(raft: &Raft, store: &LogStore, upto: EntryId) -> Option<()> {
+    let mut metrics = raft.metrics();
+    raft.trigger().snapshot().await.ok()?;
+    while metrics.borrow_watched().snapshot < Some(types::log_id(upto)) {
+        metrics.changed().await.ok()?;
+    }
+    raft.trigger().purge_log(upto.index).await.ok()?;
+    while metrics.borrow_watched().purged < Some(types::log_id(upto)) {
+        metrics.changed().await.ok()?;
+    }
+    store.freed(upto.index).await;
+    Some(())
+}

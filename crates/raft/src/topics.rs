@@ -1,0 +1,148 @@
+//! [`Topics`] finds and creates topics, and registers producers. A [`Topic`] gives its partitions and is changed or deleted.
+
+use crate::error::{ProduceError, ReadError};
+use crate::monitor::Monitor;
+use crate::node::Node;
+use crate::partition::Partition;
+use rand::Rng as _;
+use seedlog_log::{
+    Command, HeldBack, Outcome, PartitionId, ProducerSequence, Refusal, TopicChange, TopicId, TopicInfo,
+};
+use std::sync::Arc;
+
+#[derive(Clone)]
+pub struct Topics {
+    node: Node,
+}
+
+/// A topic with the partitions that it had when it was found. The handle never refers to a later topic of the same name.
+#[derive(Clone)]
+pub struct Topic {
+    node: Node,
+    partitions: Arc<[PartitionId]>,
+}
+
+impl Node {
+    pub fn topics(&self) -> Topics {
+        Topics { node: self.clone() }
+    }
+
+    async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
+        match self.submit_command(command).await? {
+            Outcome::Topic(topic) => Ok(*topic),
+            other => Err(ProduceError::unexpected(&other)),
+        }
+    }
+}
+
+impl Topics {
+    /// The topic with this name in the applied state of this node, which may be old.
+    pub fn local(&self, name: &str) -> Option<Topic> {
+        let topics = &self.node.applied().state.topics;
+        Some(Topic { node: self.node.clone(), partitions: topics.get(topics.find(name)?)?.partitions.clone() })
+    }
+
+    /// Returns when this node has applied all entries that were committed before this call.
+    ///
+    /// # Errors
+    /// If there is no leader, or no majority answers the leader.
+    pub async fn confirm(&self) -> Result<(), ReadError> {
+        self.node.linearize().await.map(drop)
+    }
+
+    /// Creates a topic. A follower may apply this later: see [`Topics::confirm`].
+    ///
+    /// # Errors
+    /// [`Refusal::TopicExists`], [`Refusal::Topic`], and those of [`Partition::produce`].
+    pub async fn create(&self, name: &str, settings: TopicChange) -> Result<TopicInfo, ProduceError> {
+        settings.check()?;
+        self.node.change_topic(Command::CreateTopic { name: name.to_owned(), settings }).await
+    }
+
+    /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not hand
+    /// out an id that a client still uses.
+    ///
+    /// # Errors
+    /// As [`Partition::produce`].
+    pub async fn register_producer(&self) -> Result<u64, ProduceError> {
+        loop {
+            let id = (seedlog_runtime::rng("producer id").next_u64() >> 1).max(1);
+            match self.node.submit_command(Command::RegisterProducer { id }).await {
+                Err(ProduceError::Refused(Refusal::ProducerExists)) => {}
+                registered => return registered.map(|_| id),
+            }
+        }
+    }
+}
+
+impl Topic {
+    pub fn id(&self) -> TopicId {
+        self.partitions[0]
+    }
+
+    /// The number of partitions, at least 1.
+    pub fn partitions(&self) -> u32 {
+        self.partitions.len() as u32
+    }
+
+    pub fn partition(&self, number: u32) -> Option<Partition> {
+        Some(Partition { node: self.node.clone(), id: *self.partitions.get(number as usize)? })
+    }
+
+    /// The topic in the applied state of this node. `None` if it was deleted.
+    pub fn info(&self) -> Option<TopicInfo> {
+        self.node.applied().state.topics.info(self.id())
+    }
+
+    /// The epoch and the next sequence of a producer in each partition, in the applied state of this node. `None` if
+    /// the log does not know the producer, or if the topic was deleted.
+    pub fn producer(&self, id: u64) -> Option<Vec<ProducerSequence>> {
+        let state = &self.node.applied().state;
+        state.topics.get(self.id())?.partitions.iter().map(|it| state.producers.position(id, *it)).collect()
+    }
+
+    /// Applies the whole change or nothing.
+    ///
+    /// # Errors
+    /// [`Refusal::Fenced`] if the topic has a newer token, [`Refusal::Topic`], and those of [`Partition::produce`].
+    pub async fn set(&self, change: TopicChange) -> Result<TopicInfo, ProduceError> {
+        change.check()?;
+        self.node.change_topic(Command::SetTopic { topic: self.id(), change }).await
+    }
+
+    /// Deletes the topic with its records, and returns it as it was. The nodes free the disk space afterwards.
+    ///
+    /// # Errors
+    /// [`Refusal::Topic`] for the topic `default`, and those of [`Partition::produce`].
+    pub async fn delete(&self) -> Result<TopicInfo, ProduceError> {
+        self.node.change_topic(Command::DeleteTopic { topic: self.id() }).await
+    }
+}
+
+/// These methods show the applied state of this node.
+impl Monitor {
+    /// Sorted by name.
+    pub fn topics(&self) -> Vec<TopicInfo> {
+        self.node.applied().state.topics.infos()
+    }
+
+    /// Sorted.
+    pub fn topic_names(&self) -> Vec<String> {
+        self.node.applied().state.topics.iter().map(|topic| topic.name.to_string()).collect()
+    }
+
+    /// For how many milliseconds the leaders have counted the age of records.
+    pub fn counted_ms(&self) -> u64 {
+        self.node.applied().state.ages.counted_ms()
+    }
+
+    /// How many producers the log remembers.
+    pub fn producers(&self) -> usize {
+        self.node.applied().state.producers.len()
+    }
+
+    /// Set if dead entries take more than two segments, and more than the records.
+    pub fn held_back(&self) -> Option<HeldBack> {
+        self.node.freed().borrow().held_back.clone()
+    }
+}

@@ -1,0 +1,54 @@
+//! The names of topics, and the partition of a key. Both follow Kafka's rules.
+
+/// This topic always exists, and has one partition. A request without a topic means this one.
+pub const DEFAULT_TOPIC: &str = "default";
+
+const NAME_BYTES_MAX: usize = 249;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BadTopicName {
+    #[error("the name of the topic has {0} bytes, expected 1 to {NAME_BYTES_MAX}")]
+    Length(usize),
+    #[error("{0:?} cannot name a topic: use only a-z, A-Z, 0-9, `.`, `_` and `-`, and neither `.` nor `..` alone")]
+    Characters(String),
+}
+
+/// # Errors
+/// If no topic can have this name.
+pub fn check_topic_name(name: &str) -> Result<(), BadTopicName> {
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+        return Err(BadTopicName::Length(name.len()));
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if matches!(name, "." | "..") || !name.bytes().all(is_allowed) {
+        return Err(BadTopicName::Characters(name.to_owned()));
+    }
+    Ok(())
+}
+
+/// The partition that Kafka's Java client chooses for `key`, in `0..partitions`.
+pub fn partition_of_key(key: &[u8], partitions: u32) -> u32 {
+    (murmur2::murmur2(key, murmur2::KAFKA_SEED) & 0x7fff_ffff) % partitions.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values come from kafka-python, which hashes as the Java client does.
+    #[test]
+    fn a_key_has_the_same_partition_as_with_kafka() {
+        let found = ["", "a", "ab", "abc", "123456789"].map(|key| partition_of_key(key.as_bytes(), 1000));
+        assert_eq!(found, [681, 524, 434, 107, 566]);
+    }
+
+    #[test]
+    fn names_follow_the_rule_of_kafka() {
+        for name in ["a", "...", "Orders-2_eu.v1", &"x".repeat(249)] {
+            assert_eq!(check_topic_name(name), Ok(()));
+        }
+        for name in ["", ".", "..", "a b", "a/b", "group:a", "*", "ä", &"x".repeat(250)] {
+            assert!(check_topic_name(name).is_err(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Topics, their partitions and their tails, as far as this node has applied the log. A scrape never asks the leader.
+
+use super::page::Page;
+use crate::service::Service;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use seedlog_api::{ApiError, check_topic_name};
+use seedlog_log::{PartitionState, TopicInfo};
+
+/// So many topics have series of their own. They are the oldest ones, so that a new topic ends no series.
+pub const NAMED_MAX: usize = 200;
+/// The label for the sum of the other topics. No topic can have this name.
+const OTHERS: &str = "(others)";
+
+/// The port for monitoring has no TLS, and shows all topics. A caller with a certificate sees those that it may use.
+fn is_shown(service: &Service, topic: &TopicInfo) -> bool {
+    service.caller().identity.is_none() || service.may_see(&topic.name)
+}
+
+pub fn add(page: &mut Page, service: &Service) {
+    let mut topics = service.monitor().topics();
+    topics.retain(|topic| is_shown(service, topic));
+    topics.sort_by_key(|topic| topic.id);
+    page.gauge("topics", "Topics of the cluster", topics.len() as u64);
+    page.gauge("partitions", "Partitions of all topics", topics.iter().map(|it| it.partitions.len() as u64).sum());
+    page.gauge("producers", "Registered producers that the cluster remembers", service.monitor().producers() as u64);
+
+    let (tails, slowest) = service.traffic().tails();
+    let lag = |it: &PartitionState| slowest.get(&it.id).map_or(0, |next| it.next_offset.saturating_sub(*next));
+    page.gauge("tails", "Open tails, over gRPC and HTTP", tails);
+    let help = "How many records the slowest tail is behind the end of its partition. 0 without tails";
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    page.gauge("slowest_tail_lag_records", help, partitions.map(lag).max().unwrap_or(0));
+
+    page.gauges("topic_partitions", "Partitions of a topic", "topic", sums(&topics, |_| 1));
+    let kept = sums(&topics, |it| it.next_offset - it.first_offset);
+    page.gauges("topic_kept_records", "Records that a topic has now", "topic", kept);
+    let help = "The size of the records that a topic has now. An estimate after a trim";
+    page.gauges("topic_kept_bytes", help, "topic", sums(&topics, |it| it.kept_bytes));
+    let help = "The sum of the next offsets of a topic's partitions";
+    page.counters("topic_appended_records", help, "topic", sums(&topics, |it| it.next_offset));
+    let help = "The size of all records that a topic has ever got";
+    page.counters("topic_appended_bytes", help, "topic", sums(&topics, |it| it.appended_bytes));
+    let help = "How many records the slowest tail of each partition is behind, summed for a topic";
+    page.gauges("topic_tail_lag_records", help, "topic", sums(&topics, lag));
+}
+
+/// The sum of `value` over the partitions, for each label.
+fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<(String, u64)> {
+    // A mirror can begin a partition at any offset.
+    let add = u64::saturating_add;
+    let sum = |topics: &[TopicInfo]| topics.iter().flat_map(|topic| &topic.partitions).map(&value).fold(0, add);
+    let (named, others) = topics.split_at(topics.len().min(NAMED_MAX));
+    let named = named.iter().map(|topic| (topic.name.clone(), sum(std::slice::from_ref(topic))));
+    named.chain((!others.is_empty()).then(|| (OTHERS.to_owned(), sum(others)))).collect()
+}
+
+/// `GET /metrics?topic=NAME`. The answer repeats no series of `/metrics`, so that Prometheus can scrape both.
+///
+/// # Errors
+/// If this node knows no such topic, or the caller may not use it. Both errors are the same.
+pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Result<Response, ApiError> {
+    check_topic_name(name).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
+    let topic = service.monitor().topics().into_iter().find(|topic| topic.name == name && is_shown(service, topic));
+    let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
+    let mut page = Page::new();
+    let mut add = |metric, help, value: fn(&PartitionState) -> u64| {
+        page.partition_gauges(metric, help, name, topic.partitions.iter().map(value));
+    };
+    add("partition_first_offset", "The offset of the first record of a partition", |it| it.first_offset);
+    add("partition_next_offset", "The offset of the next record of a partition", |it| it.next_offset);
+    add("partition_kept_bytes", "The size of a partition's records. An estimate after a trim", |it| it.kept_bytes);
+    Ok(page.response(headers))
+}

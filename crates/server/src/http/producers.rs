@@ -1,0 +1,30 @@
+//! `/v1/producers`. An id is a string in JSON, because JavaScript and jq would round a number of 63 bits.
+
+use super::answer;
+use super::body::BadBody;
+use super::failure::Failure;
+use super::query::number;
+use crate::service::Service;
+use axum::response::Response;
+use seedlog_api::v1::RegisterProducerRequest;
+use serde::Serialize;
+use std::ops::RangeInclusive;
+
+/// The ids that a producer can have.
+pub const IDS: RangeInclusive<u64> = 1..=i64::MAX as u64;
+
+#[derive(Serialize)]
+struct Registered {
+    producer_id: String,
+}
+
+pub async fn register(service: &Service) -> Result<Response, Failure> {
+    let registered = service.register_producer(RegisterProducerRequest {}).await?;
+    Ok(answer::json(&Registered { producer_id: registered.producer_id.to_string() }))
+}
+
+/// Reads the field `producer_id` of a body.
+pub fn id(given: &str) -> Result<u64, BadBody> {
+    let what = "is not an id from POST /v1/producers: expected a number from 1 to 9223372036854775807 in a string";
+    number(given).filter(|id| IDS.contains(id)).ok_or_else(|| BadBody::Field { field: "producer_id".to_owned(), what })
+}

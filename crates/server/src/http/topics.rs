@@ -1,0 +1,202 @@
+//! `/v1/topics`: lists, creates, describes, changes, trims and deletes topics.
+
+use super::body::{BadBody, given, json};
+use super::failure::Failure;
+use super::query::Query;
+use super::whole::Whole;
+use super::{answer, producers};
+use crate::service::Service;
+use axum::response::Response;
+use seedlog_api::v1::{
+    CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, ListTopicsRequest, ListTopicsResponse,
+    Retention, SetTopicRequest, Topic, TopicChange, TrimRequest,
+};
+use serde::{Deserialize, Serialize};
+
+const SETTINGS: &str = r#"{"partitions":<number>,"bytes_max":<number>,"age_ms_max":<number>, ..}"#;
+const TRIM: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
+
+/// A setting that a request leaves out stays as it is.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SettingsIn {
+    #[serde(default, deserialize_with = "given")]
+    partitions: Option<Whole<u32>>,
+    #[serde(default, deserialize_with = "given")]
+    bytes_max: Option<Whole<u64>>,
+    #[serde(default, deserialize_with = "given")]
+    age_ms_max: Option<Whole<u64>>,
+    #[serde(default, deserialize_with = "given")]
+    fencing_token: Option<Whole<u64>>,
+    #[serde(default, deserialize_with = "given")]
+    token_required: Option<bool>,
+    #[serde(default, deserialize_with = "given")]
+    mirror_of: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TrimIn {
+    first_offset: Whole<u64>,
+    #[serde(default, deserialize_with = "given")]
+    partition: Option<Whole<u32>>,
+}
+
+#[derive(Serialize)]
+struct Trimmed {
+    first_offset: u64,
+}
+
+#[derive(Serialize)]
+struct List {
+    topics: Vec<TopicOut>,
+    segments: u32,
+    bytes: u64,
+}
+
+#[derive(Serialize)]
+struct TopicOut {
+    name: String,
+    id: u32,
+    partitions: Vec<PartitionOut>,
+    bytes_max: u64,
+    age_ms_max: u64,
+    fencing_token: u64,
+    token_required: bool,
+    mirror_of: String,
+}
+
+#[derive(Serialize)]
+struct PartitionOut {
+    first_offset: u64,
+    next_offset: u64,
+    bytes: u64,
+    last_time_ms: i64,
+}
+
+#[derive(Serialize)]
+struct Description {
+    #[serde(flatten)]
+    topic: TopicOut,
+    record_bytes_max: u64,
+    batch_bytes_max: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    producer: Vec<PositionOut>,
+}
+
+#[derive(Serialize)]
+struct PositionOut {
+    epoch: u32,
+    next_sequence: u32,
+}
+
+pub async fn list(service: &Service) -> Result<Response, Failure> {
+    let ListTopicsResponse { topics, segments, bytes } = service.list_topics(ListTopicsRequest {}).await?;
+    Ok(answer::json(&List { topics: topics.into_iter().map(shown).collect(), segments, bytes }))
+}
+
+/// Without a body, the topic gets the default settings.
+pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, Failure> {
+    let settings = if body.is_empty() { None } else { Some(change(body)?) };
+    let created = service.create_topic(CreateTopicRequest { topic, settings }).await?;
+    Ok(answer::json(&created.topic.map(shown)))
+}
+
+pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
+    let (topic_id, producer_id) = (query.topic_id()?, query.number("producer_id", producers::IDS)?.unwrap_or(0));
+    let found =
+        service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, for_produce: false }).await?;
+    let positions = found.producer.iter().map(|it| PositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
+    Ok(answer::json(&Description {
+        topic: shown(found.topic.unwrap_or_default()),
+        record_bytes_max: found.record_bytes_max,
+        batch_bytes_max: found.batch_bytes_max,
+        producer: positions.collect(),
+    }))
+}
+
+pub async fn set(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+    let request = SetTopicRequest { topic, topic_id: query.topic_id()?, change: Some(change(body)?) };
+    Ok(answer::json(&service.set_topic(request).await?.topic.map(shown)))
+}
+
+pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
+    let deleted = service.delete_topic(DeleteTopicRequest { topic, topic_id: query.topic_id()? }).await?;
+    Ok(answer::json(&deleted.topic.map(shown)))
+}
+
+pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+    let TrimIn { first_offset: Whole(first_offset), partition } = json(body, TRIM)?;
+    let (topic_id, partition) = (query.topic_id()?, partition.map(|Whole(number)| number));
+    let trimmed = service.trim(TrimRequest { topic, topic_id, partition, first_offset }).await?;
+    Ok(answer::json(&Trimmed { first_offset: trimmed.first_offset }))
+}
+
+fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
+    let given: SettingsIn = json(body, SETTINGS)?;
+    Ok(TopicChange {
+        partitions: given.partitions.map(|Whole(count)| count),
+        bytes_max: given.bytes_max.map(|Whole(limit)| limit),
+        age_ms_max: given.age_ms_max.map(|Whole(limit)| limit),
+        fencing_token: given.fencing_token.map(|Whole(token)| token),
+        token_required: given.token_required,
+        mirror_of: given.mirror_of,
+    })
+}
+
+fn shown(Topic { name, id, partitions, retention, fencing, mirror_of }: Topic) -> TopicOut {
+    let Retention { bytes_max, age_ms_max } = retention.unwrap_or_default();
+    let Fencing { token: fencing_token, required: token_required } = fencing.unwrap_or_default();
+    let partitions = partitions
+        .iter()
+        .map(|partition| PartitionOut {
+            first_offset: partition.first_offset,
+            next_offset: partition.next_offset,
+            bytes: partition.bytes,
+            last_time_ms: partition.last_time_ms,
+        })
+        .collect();
+    TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of }
+}
+
+/// Parses a body as each of the requests.
+#[cfg(any(test, fuzzing))]
+pub(super) fn understood(body: &[u8]) -> [Result<(), BadBody>; 2] {
+    [json::<TrimIn>(body, TRIM).map(drop), change(body).map(drop)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::body::tests::{edited, names_the_place};
+    use proptest::prelude::*;
+
+    #[test]
+    fn a_field_that_is_missing_or_unknown_is_named() {
+        let trim = |body: &str| json::<TrimIn>(body.as_bytes(), TRIM).err().unwrap().to_string();
+        let set = |body: &str| change(body.as_bytes()).unwrap_err().to_string();
+        for (error, wanted) in [
+            (trim(""), "the body is empty, expected {\"first_offset\":<number>"),
+            (trim("{}"), "missing field `first_offset` at line 1, column 2"),
+            (trim(r#"{"first_offset":1,"topic":"x"}"#), "unknown field `topic`, expected `first_offset`"),
+            (set(r#"{"bytes_max":null}"#), "invalid type: null, expected u64"),
+            (set(r#"{"age_max":1}"#), "unknown field `age_max`, expected one of `partitions`"),
+            (set(r#"{"token_required":1}"#), "invalid type: integer `1`, expected a boolean"),
+        ] {
+            assert!(error.contains(wanted), "{error:?} does not say {wanted:?}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_mistake_in_a_body_has_its_place(
+            body in prop_oneof![
+                edited(r#"{"first_offset":7,"partition":1}"#),
+                edited(r#"{"age_ms_max":2.0,"fencing_token":18446744073709551615,"token_required":true}"#),
+            ]
+        ) {
+            let errors: Vec<_> = understood(&body).into_iter().filter_map(Result::err).collect();
+            prop_assert!(!errors.is_empty() && errors.iter().all(names_the_place), "{errors:?}");
+        }
+    }
+}

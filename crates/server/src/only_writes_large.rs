@@ -1,0 +1,37 @@
+//! Allows large messages only in the calls of `log.v1.Log` that write. tonic has one limit for a whole service.
+//!
+//! A call keeps the memory that is reserved for a large request until it answers. A read that is padded with unknown
+//! fields and waits for records would keep this memory from the writers.
+
+use seedlog_api::v1::log_server::{Log, LogServer};
+use seedlog_runtime::memory::RESERVED_FROM_BYTES;
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
+
+#[derive(Clone)]
+pub(crate) struct OnlyWritesLarge<T>(pub LogServer<T>);
+
+impl<T: Log> Service<Request<Body>> for OnlyWritesLarge<T> {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = <LogServer<T> as Service<Request<Body>>>::Future;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        match request.uri().path() {
+            "/log.v1.Log/Produce" | "/log.v1.Log/ProduceStream" => self.0.call(request),
+            _ => self.0.clone().max_decoding_message_size(RESERVED_FROM_BYTES - 1).call(request),
+        }
+    }
+}
+
+impl<T> NamedService for OnlyWritesLarge<T> {
+    const NAME: &'static str = LogServer::<T>::NAME;
+}

@@ -1,0 +1,121 @@
+//! The calls of `log.v1.AdminService` that list, describe and change topics.
+
+use crate::service::Service;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest,
+    DeleteTopicResponse, DescribeTopicRequest, DescribeTopicResponse, Fencing, ListTopicsRequest, ListTopicsResponse,
+    Partition, ProducerPosition, Retention, SetTopicRequest, SetTopicResponse, Topic, TopicChange, TrimRequest,
+    TrimResponse,
+};
+use seedlog_auth::Action;
+use seedlog_log::{Settings, TopicInfo};
+
+impl Service {
+    /// # Errors
+    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
+    /// made.
+    pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
+        let created = self.open(Action::Admin, &request.topic)?.create(change(request.settings)).await?;
+        Ok(CreateTopicResponse { topic: Some(shown(created)) })
+    }
+
+    /// # Errors
+    /// If the caller may use no topic, or if there is no leader.
+    pub async fn list_topics(&self, ListTopicsRequest {}: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
+        let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
+        // The list can be large, so no call holds it while waiting for the disk.
+        let topics = self.open_list().await?.into_iter().map(shown).collect();
+        Ok(ListTopicsResponse { topics, segments: u32::try_from(disk.segments).unwrap_or(u32::MAX), bytes: disk.bytes })
+    }
+
+    /// # Errors
+    /// Any [`ApiError`]; docs/clients.md lists them.
+    pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
+        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce } = request;
+        let opened = if for_produce { self.open(Action::Produce, &name)? } else { self.open_to_describe(&name)? };
+        let producer_id = Some(producer_id).filter(|id| *id != 0);
+        let topic = match topic_id {
+            None if for_produce => opened.confirmed_or_created(producer_id).await?,
+            _ => opened.confirmed(topic_id).await?,
+        };
+        // Read first, so that the offsets below include the producer's records.
+        let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
+        let info = topic.info().ok_or_else(|| opened.deleted())?;
+        let mut positions = positions.transpose()?.unwrap_or_default();
+        if producer_id.is_some() {
+            // The topic may have got partitions between the two reads.
+            positions.resize(info.partitions.len(), Default::default());
+        }
+        let positions =
+            positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
+        Ok(DescribeTopicResponse {
+            topic: Some(shown(info)),
+            producer: positions.collect(),
+            record_bytes_max: self.limits().record_bytes_max as u64,
+            batch_bytes_max: self.limits().batch_bytes_max as u64,
+            counted_ms: self.monitor().counted_ms(),
+        })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
+    pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
+        let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
+        let set = topic.set(change(request.change)).await.map_err(|error| self.produce_error(error, &request.topic))?;
+        Ok(SetTopicResponse { topic: Some(shown(set)) })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`].
+    pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
+        let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
+        let deleted = topic.delete().await.map_err(|error| self.produce_error(error, &request.topic))?;
+        tracing::info!(topic = request.topic, "a client has deleted a topic");
+        Ok(DeleteTopicResponse { topic: Some(shown(deleted)) })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`].
+    pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
+        let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        let trimmed = target.partition.trim(request.first_offset).await;
+        Ok(TrimResponse { first_offset: trimmed.map_err(|error| self.trim_error(error, &request.topic))? })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
+    pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
+        let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        target
+            .partition
+            .continue_at(request.offset)
+            .await
+            .map_err(|error| self.produce_error(error, &request.topic))?;
+        Ok(ContinueAtResponse {})
+    }
+}
+
+fn change(given: Option<TopicChange>) -> seedlog_log::TopicChange {
+    let TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of } =
+        given.unwrap_or_default();
+    seedlog_log::TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of }
+}
+
+fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
+    let Settings { retention, fence, mirror_of } = settings;
+    let partitions = partitions.iter().map(|partition| Partition {
+        first_offset: partition.first_offset,
+        next_offset: partition.next_offset,
+        bytes: partition.kept_bytes,
+        last_time_ms: i64::try_from(partition.last_time_ms).unwrap_or(i64::MAX),
+    });
+    Topic {
+        name,
+        id,
+        partitions: partitions.collect(),
+        retention: Some(Retention { bytes_max: retention.bytes_max, age_ms_max: retention.age_ms_max }),
+        fencing: Some(Fencing { token: fence.token, required: fence.required }),
+        mirror_of,
+    }
+}

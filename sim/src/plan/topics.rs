@@ -1,0 +1,86 @@
+//! The topics of a plan, and the partition in which each client works.
+
+use super::Plan;
+use rand::RngExt as _;
+use seedlog_client::DEFAULT_TOPIC;
+use seedlog_runtime::rng::keyed;
+use serde::{Deserialize, Serialize};
+
+/// The names of the topics, in the order of [`Topics::partitions`].
+pub const NAMES: [&str; 3] = ["orders", "events", "audit"];
+/// The only topic that the clients of a mirror's destination use. The mirror writes all others.
+const OF_THE_DESTINATION: &str = "local";
+
+/// By default, a plan has only the topic `default`.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Topics {
+    /// The number of partitions of each topic beside `default`, for up to three topics.
+    pub partitions: Vec<u32>,
+    /// Most clients work in this partition, so that they compete. It counts through all topics; 0 is `default`.
+    pub busy: usize,
+    /// Mean time until the last of these topics is deleted and created again; 0: never.
+    pub life_ms_mean: u64,
+    /// Whether a client copies a topic into the busy partition.
+    pub copier: bool,
+}
+
+pub(super) fn draw(seed: u64) -> Topics {
+    let mut rng = keyed(seed, &["plan".into(), "topics".into()]);
+    let partitions: Vec<u32> = (0..rng.random_range(0..=NAMES.len())).map(|_| rng.random_range(1..=3)).collect();
+    let Some(last) = partitions.last() else { return Topics::default() };
+    let life_ms_mean = if rng.random_bool(0.6) { rng.random_range(500..=5_000) } else { 0 };
+    // The busy partition stays, so that the checks see its records at the end.
+    let staying = partitions.iter().sum::<u32>() - if life_ms_mean > 0 { *last } else { 0 };
+    Topics { partitions, busy: rng.random_range(0..=staying as usize), life_ms_mean, copier: rng.random_bool(0.3) }
+}
+
+impl Plan {
+    /// The topics that the clients use, each with the number of its partitions.
+    pub fn topics(&self) -> Vec<(&'static str, u32)> {
+        let first = if self.site == 0 { DEFAULT_TOPIC } else { OF_THE_DESTINATION };
+        [(first, 1)].into_iter().chain(NAMES.into_iter().zip(self.topics.partitions.iter().copied())).collect()
+    }
+
+    /// The topic and the number of each partition.
+    pub fn partitions(&self) -> Vec<(&'static str, u32)> {
+        self.topics().into_iter().flat_map(|(name, count)| (0..count).map(move |number| (name, number))).collect()
+    }
+
+    /// See [`Topics::busy`].
+    pub fn busy(&self) -> (&'static str, u32) {
+        let all = self.partitions();
+        all[self.topics.busy % all.len()]
+    }
+
+    /// Whether the topic is deleted and created again.
+    pub fn deletes(&self, topic: &str) -> bool {
+        self.topics.life_ms_mean > 0 && self.topics()[1..].last().is_some_and(|(last, _)| *last == topic)
+    }
+
+    /// The partition of a client that need not work in the busy one.
+    pub fn partition_of(&self, client: u32) -> (&'static str, u32) {
+        let mut rng = keyed(self.seed, &["partition of".into(), u64::from(client).into()]);
+        let all = self.partitions();
+        match rng.random_range(0..3) {
+            0 => self.busy(),
+            // The last topic may be deleted.
+            1 => all[all.len() - 1],
+            _ => all[rng.random_range(0..all.len())],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::plan;
+
+    #[test]
+    fn one_plan_in_four_has_only_the_default_topic_and_the_busy_partition_is_never_deleted() {
+        let plans: Vec<_> = (0..400).map(|seed| plan(seed, None, false)).collect();
+        for topics in 1..=4 {
+            assert!((70..130).contains(&plans.iter().filter(|plan| plan.topics().len() == topics).count()));
+        }
+        assert!(plans.iter().all(|plan| !plan.deletes(plan.busy().0)));
+    }
+}
