@@ -56,7 +56,10 @@ pub enum ApiError {
     #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
     EpochTooOld { epoch: u64, current: u64 },
     /// Nothing was appended now. The log may have the records from an earlier try.
-    #[error("the log does not know the producer {id}: it was idle for too long, or this cluster did not register it")]
+    #[error(
+        "the log does not know the producer {id}: this cluster did not register it, or newer producers have taken \
+         its place. The log remembers about 20,000 pairs of producer and partition"
+    )]
     ProducerForgotten { id: u64 },
     /// Nothing was written.
     #[error("no leader at the moment, try again")]

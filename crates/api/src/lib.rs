@@ -56,6 +56,9 @@ pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "
 /// The compiled protos of the calls between nodes.
 pub const PEER_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/raft.bin"));
 
+/// The most headers of one record. An empty header has two bytes in the log, and takes 56 in the memory of each reader.
+pub const HEADERS_MAX: usize = 1000;
+
 /// The most records and headers in one request. Each takes far more memory than its bytes in the request.
 pub const ELEMENTS_MAX: usize = 1 << 16;
 

@@ -58,10 +58,17 @@ impl Client {
     /// # Errors
     /// [`ApiError::ExpectedOffset`](crate::ApiError::ExpectedOffset) if the partition ends later, and those of
     /// [`Client::trim`].
-    pub async fn continue_at(&self, offset: u64) -> Result<(), Error> {
+    pub async fn continue_at(
+        &self,
+        offset: u64,
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
+    ) -> Result<(), Error> {
         let Target { topic, topic_id, partition } = self.target.clone();
         let call = |mut admin: Admin, request| async move { admin.continue_at(request).await };
-        self.administer(ContinueAtRequest { topic, topic_id, partition, offset }, call).await.map(|_| ())
+        self.administer(ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token }, call)
+            .await
+            .map(|_| ())
     }
 
     /// Returns the topics that the caller may use.

@@ -31,7 +31,15 @@ impl Partition {
     ///
     /// # Errors
     /// [`Refusal::ExpectedOffset`] if the partition ends later, and those of [`Partition::produce`].
-    pub async fn continue_at(&self, offset: u64) -> Result<(), ProduceError> {
-        self.node.submit_command(Command::ContinueAt { partition: self.id, offset }).await.map(drop)
+    pub async fn continue_at(
+        &self,
+        offset: u64,
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
+    ) -> Result<(), ProduceError> {
+        self.node
+            .submit_command(Command::ContinueAt { partition: self.id, offset, expected_offset, fencing_token })
+            .await
+            .map(drop)
     }
 }

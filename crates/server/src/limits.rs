@@ -10,9 +10,6 @@ pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 /// The largest request without records. Errors repeat parts of a request, in a form that can be six times as long.
 pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 
-/// The most headers of one record. An empty header has two bytes in the log, and takes 56 in the memory of each reader.
-pub(crate) const HEADERS_MAX: usize = 1000;
-
 /// The configurable limits. They are stricter than those of the transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {

@@ -1,11 +1,11 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
-use crate::limits::{HEADERS_MAX, Limits};
+use crate::limits::Limits;
 use crate::open::{Opened, Target};
 use crate::partitioning;
 use crate::service::Service;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
-use seedlog_api::{ApiError, ELEMENTS_MAX, encode, is_field};
+use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, encode, is_field};
 use seedlog_auth::Action;
 use seedlog_log::{Append, Conditions, Refusal, TopicId};
 use seedlog_raft::{ProduceError, Produced, Topic};

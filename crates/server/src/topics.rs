@@ -89,7 +89,7 @@ impl Service {
         let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
         target
             .partition
-            .continue_at(request.offset)
+            .continue_at(request.offset, request.expected_offset, request.fencing_token)
             .await
             .map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(ContinueAtResponse {})

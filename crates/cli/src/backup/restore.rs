@@ -49,7 +49,7 @@ pub struct Restore {
     #[arg(short, long, value_name = "N", requires = "until_offset", conflicts_with = "until_time")]
     pub partition: Option<u32>,
 
-    /// Restore only what happened before this time: a date, @SECONDS since 1970, or -1h
+    /// Restore only what happened before this time: 2026-11-24T10:00:00Z, @SECONDS since 1970, or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until_time: Option<Moment>,
 

@@ -44,8 +44,9 @@ Acknowledged records are synced to the disks of a majority of the voters.
 If a server fails, the command sends the unanswered lines again, to the new leader. Each line is appended
 once.
 
-A record with a key goes to the partition of this key. Records without a key are spread over the partitions, unless
---partition names one. The field `partition` of a line in JSON has no effect.
+A record with a key goes to the partition of this key. Records without a key go to one partition after the other, a
+batch at a time. To keep the order of a file, name one with --partition.
+The field `partition` of a line in JSON has no effect.
 
 Exit code 3 means that some records were sent but not answered. With --resume you can run the same command again
 after any failure, and after the file has grown: it appends only the missing lines. It keeps its state in
@@ -66,7 +67,7 @@ pub struct Produce {
     #[arg(default_value = "-", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
 
-    /// The topic; by default, the cluster creates a topic that does not exist
+    /// The topic; a first write creates it with one partition, if the cluster allows that
     #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::topic::name)]
     pub topic: String,
 

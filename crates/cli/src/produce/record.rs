@@ -80,6 +80,9 @@ impl Template {
             let value = decoded("value", header.value.as_deref(), header.value_text.as_deref())?;
             headers.push(Header { name: header.name.clone(), value: needed("value_text in a header", value)? });
         }
+        if headers.len() > seedlog_api::HEADERS_MAX {
+            return Err(bad(format!("it has {} headers, the limit is {}", headers.len(), seedlog_api::HEADERS_MAX)));
+        }
         let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?.or_else(|| self.key.clone());
         let tombstone = given.value == Some(None);
         let value =

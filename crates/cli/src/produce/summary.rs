@@ -161,7 +161,8 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
     }
-    if *resumes {
+    let is_forgotten = matches!(why, Why::Answer(Error::Server(seedlog_client::ApiError::ProducerForgotten { .. })));
+    if *resumes && !is_forgotten {
         message += "\n  the same command goes on with the lines that are missing";
     } else if let Some(line) = summary.failed_line.filter(|_| summary.has_several_partitions) {
         message += &format!("\n  line {line} is the first that failed; other partitions may have later lines");

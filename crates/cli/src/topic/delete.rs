@@ -13,7 +13,7 @@ use std::process::ExitCode;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The record at OFFSET becomes the first record of the partition. With the partition's end as OFFSET, all its records
-are deleted, and the next record still gets the next offset. Deleted records cannot be restored. The disk space of
+are deleted, and the next record still gets the next offset. Only a backup brings records back. The disk space of
 the oldest segment is freed when no topic has records in it. The command says what it deletes, and asks; a script
 needs --yes.
 

@@ -32,8 +32,9 @@ pub struct Create {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 A setting that is not given stays as it is, and `none` removes a limit. Records may stay a little longer than the age
-limit says, but are never deleted earlier. The size limit trims at the start of a segment, and keeps at least half of
-the size. The command asks before it sets a limit that deletes records at once; a script needs --yes for such a limit.
+limit says, but are never deleted earlier. The size limit deletes nothing in the newest segment (64MiB by default),
+and keeps at least half of the size.
+The command asks before it sets a limit that deletes records at once; a script needs --yes for such a limit.
 
 With more partitions, new records of a key may go to another partition than its older records.
 

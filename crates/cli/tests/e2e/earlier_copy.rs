@@ -19,7 +19,10 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
     assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
 
     let node = start(&data);
-    produce(b"old\n");
+    let file = dir.path().join("lines");
+    std::fs::write(&file, "old\n").unwrap();
+    let resume = ["produce", "--resume", file.to_str().unwrap(), "--addr", &rpc];
+    must(&resume, b"");
     must(&backup, b"");
     let cluster = Cluster::connect([&rpc]).unwrap();
     let (mut one, mut all) = (cluster.tail(Start::Earliest), cluster.topic_tail(Start::Earliest));
@@ -33,6 +36,7 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
     let _node = start(&copy);
     let lost = [0; 2].map(|offset| Err(Error::OtherHistory { offset }));
     assert_eq!(next().await, lost, "the partition ends earlier");
+    assert!(text(&run(&resume, b"").stderr).contains("the topic has lost records: 1 lines were acknowledged"));
     for _ in 0..4 {
         produce(b"new\n");
     }

@@ -56,7 +56,16 @@ impl Cluster {
     }
 
     /// Like [`Client::continue_at`]. A try with an unknown outcome is not repeated.
-    pub async fn continue_at(&self, offset: u64) -> Result<(), Error> {
-        self.write(|client: Client| async move { client.continue_at(offset).await }, false).await
+    pub async fn continue_at(
+        &self,
+        offset: u64,
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
+    ) -> Result<(), Error> {
+        self.write(
+            |client: Client| async move { client.continue_at(offset, expected_offset, fencing_token).await },
+            false,
+        )
+        .await
     }
 }

@@ -85,10 +85,10 @@ impl Mirror {
 
     /// Checks that the source has the last record of the copy at the same offset.
     pub(super) async fn compare(&self, pair: &Pair, standing: &PartitionStanding) -> Result<(), MirrorError> {
-        let PartitionStanding { topic, partition, source, mut destination } = standing.clone();
-        let Some(offset) = destination.next_back() else { return Ok(()) };
-        if !source.contains(&offset) {
-            // The source has deleted the record, so only the ids of cluster and topic identify it.
+        let PartitionStanding { topic, partition, source, destination } = standing.clone();
+        let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
+        if !source.contains(&offset) || destination.is_empty() {
+            // One side has deleted the record, so only the ids of cluster and topic identify it.
             let other = |copy: &Topic| MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() };
             return pair.foreign_copy().map(other).map_or(Ok(()), Err);
         }

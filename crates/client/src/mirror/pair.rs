@@ -55,6 +55,11 @@ impl Pair {
         self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
     }
 
+    /// Whether a partition of the copy has ever had a record.
+    pub fn has_copied(&self) -> bool {
+        self.copy.iter().flat_map(|copy| &copy.partitions).any(|partition| partition.last_time_ms != 0)
+    }
+
     /// Each cluster has the topic `default`. While the source does not use its own, the destination's stays as it is.
     pub fn is_unused_default(&self) -> bool {
         let is_mirrored = self.copy.as_ref().is_some_and(|copy| !copy.mirror_of.is_empty());

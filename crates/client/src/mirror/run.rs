@@ -112,12 +112,14 @@ impl Mirror {
         let Some(trimmed) = standing.trimmed() else { return Ok(()) };
         let (topic, partition) = (standing.topic.clone(), standing.partition);
         // A new copy begins where the source begins, and has no record to lose.
-        if trimmed.start > 0 && !self.options.skip_trimmed {
+        if (trimmed.start > 0 || pair.has_copied()) && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.
         tell(News::Skipped { topic, partition, trimmed: trimmed.clone() });
         standing.destination = trimmed.end..trimmed.end;
-        self.sides(pair, partition).1.continue_at(trimmed.end).await.map_err(MirrorError::at(Side::Destination))
+        let copy = self.sides(pair, partition).1;
+        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), self.options.fencing_token).await;
+        continued.map_err(MirrorError::at(Side::Destination))
     }
 }

@@ -92,6 +92,10 @@ impl MemoryLog {
     }
 
     pub async fn with_continue_on_error(continue_on_error: bool) -> (MemoryLog, Client) {
+        MemoryLog::with(continue_on_error, Duration::from_millis(500)).await
+    }
+
+    pub async fn with(continue_on_error: bool, response_timeout: Duration) -> (MemoryLog, Client) {
         let log = MemoryLog::default();
         let listener = Listener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().to_string();
@@ -99,7 +103,7 @@ impl MemoryLog {
         let options = Options {
             compression: seedlog_client::Compression::None,
             dialer: Dialer::default(),
-            response_timeout: Duration::from_millis(500),
+            response_timeout,
             in_flight_max: 4,
             continue_on_error,
             tail_records_max: 3,

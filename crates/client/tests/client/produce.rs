@@ -31,7 +31,7 @@ async fn a_refusal_is_definite_and_a_missing_answer_is_not() {
 
 #[tokio::test]
 async fn a_request_over_the_message_limit_is_not_sent() {
-    let (log, client) = MemoryLog::with_client().await;
+    let (log, client) = MemoryLog::with(false, Duration::from_secs(60)).await;
     let half = "x".repeat(4 << 20);
     let error = client.produce(records(&[&half, &half])).await.unwrap_err();
     assert!(matches!(error, Error::RequestTooLarge { .. }) && error.outcome() == Outcome::NotWritten, "{error}");

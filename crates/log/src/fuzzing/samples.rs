@@ -18,7 +18,7 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let commands = [
         Command::CreateTopic { name: "t".into(), settings: TopicChange { partitions: Some(2), ..Default::default() } },
         Command::SetTopic { topic: 1, change: TopicChange { mirror_of: Some("m".into()), ..Default::default() } },
-        Command::ContinueAt { partition: 2, offset: 1 },
+        Command::ContinueAt { partition: 2, offset: 1, expected_offset: None, fencing_token: None },
         Command::Trim(vec![(0, 3)]),
         Command::DeleteTopic { topic: 7 },
         Command::RegisterProducer { id: 1 },

@@ -29,6 +29,9 @@ pub enum Command {
     ContinueAt {
         partition: PartitionId,
         offset: u64,
+        /// These two are conditions, as for a batch.
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
     },
     RegisterProducer {
         id: u64,
@@ -100,7 +103,10 @@ mod tests {
             (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0]),
             (Command::DeleteTopic { topic: 9 }, &[2, 9]),
             (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
-            (Command::ContinueAt { partition: 9, offset: 8 }, &[4, 9, 8]),
+            (
+                Command::ContinueAt { partition: 9, offset: 8, expected_offset: None, fencing_token: Some(7) },
+                &[4, 9, 8, 0, 1, 7],
+            ),
             (Command::RegisterProducer { id: 9 }, &[5, 9]),
             (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
             (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),

@@ -21,6 +21,17 @@ pub struct Fence {
     pub required: bool,
 }
 
+impl Fence {
+    /// Checks the token of a writer.
+    pub(crate) fn check(self, given: Option<u64>) -> Result<(), Refusal> {
+        let current = self.token;
+        if given.map_or(self.required, |token| token < current) {
+            return Err(Refusal::Fenced { given, current });
+        }
+        Ok(())
+    }
+}
+
 /// The leader trims each partition that exceeds one of these limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Retention {

@@ -120,10 +120,7 @@ impl State {
             return Ok(Outcome::Repeated { first_offset, count });
         }
         settings.check_writer(conditions.mirror)?;
-        let (given, current) = (conditions.fencing_token, settings.fence.token);
-        if given.map_or(settings.fence.required, |token| token < current) {
-            return Err(Refusal::Fenced { given, current });
-        }
+        settings.fence.check(conditions.fencing_token)?;
         repeated?;
         let next = partition.next_offset;
         match conditions.expected_offset {
@@ -167,8 +164,8 @@ impl State {
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Trimmed(points.into_iter().map(|(id, offset)| self.topics_mut().trim(id, offset)).collect())
             }
-            Command::ContinueAt { partition, offset } => {
-                self.topics_mut().continue_at(partition, offset)?;
+            Command::ContinueAt { partition, offset, expected_offset, fencing_token } => {
+                self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token)?;
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Nothing
             }

@@ -180,10 +180,20 @@ impl Topics {
         Some(self.partitions[at].first_offset)
     }
 
-    pub(crate) fn continue_at(&mut self, id: PartitionId, offset: u64) -> Result<(), Refusal> {
+    pub(crate) fn continue_at(
+        &mut self,
+        id: PartitionId,
+        offset: u64,
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
+    ) -> Result<(), Refusal> {
         let (&PartitionState { next_offset: next, .. }, settings) =
             self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
         settings.check_writer(true)?;
+        settings.fence.check(fencing_token)?;
+        if let Some(expected) = expected_offset.filter(|expected| *expected != next && offset != next) {
+            return Err(Refusal::ExpectedOffset { expected, next });
+        }
         if offset < next {
             return Err(Refusal::ExpectedOffset { expected: offset, next });
         }

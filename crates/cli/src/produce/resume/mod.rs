@@ -185,5 +185,7 @@ fn open_unchanged(input: &Path, state: &State) -> Result<(Digest, Input), Failur
 fn refused(input: &Path, why: &str) -> Failure {
     let state = state::path_of(input);
     let (input, state) = (input.display(), state.display());
-    Failure::new(format!("cannot resume {input}: {why}. To append the whole file as a new one, delete {state}"))
+    Failure::new(format!(
+        "cannot resume {input}: {why}. To append the whole file again, also lines that the topic has, delete {state}"
+    ))
 }

@@ -20,6 +20,10 @@ pub enum Lost {
     Forgotten { first: u64, last: u64 },
     #[error("the log has other lines of this producer than the state names, so the state is an outdated copy")]
     Outdated,
+    #[error(
+        "the topic has lost records: {acked} lines were acknowledged, and its partitions end after {records} records"
+    )]
+    Shorter { acked: u64, records: u64 },
 }
 
 /// Returns the topic, and for each partition of the state how many records the log has from the state's producer.
@@ -46,7 +50,14 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
             return Err(Lost::TopicDeleted { name });
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
-            return Ok((cluster.describe().await?, register(&cluster, state).await?));
+            let described = cluster.describe().await?;
+            // A data directory that went back to an earlier copy does not know the producer either.
+            let ends = described.topic.iter().flat_map(|topic| &topic.partitions).map(|it| it.next_offset);
+            let records = ends.fold(0, u64::saturating_add);
+            if records < state.acked_lines {
+                return Err(Lost::Shorter { acked: state.acked_lines, records });
+            }
+            return Ok((described, register(&cluster, state).await?));
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) => {
             return Err(Lost::Forgotten { first: state.acked_lines.saturating_add(1), last: state.sent_lines });

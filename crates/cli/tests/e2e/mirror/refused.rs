@@ -141,3 +141,25 @@ fn a_record_that_the_destination_does_not_take_ends_it_there_and_nothing_behind_
     assert!(refused.contains("2000 bytes, the limit is 1024"), "{refused}");
     assert_eq!(values(&b), "a0\n");
 }
+
+#[test]
+fn a_copy_without_records_in_a_partition_is_no_new_copy_and_a_fenced_mirror_deletes_nothing() {
+    let [a, b, other] = [(); 3].map(|()| Node::start_with(&[]));
+    for source in [&a, &other] {
+        at(source, "topic create t --partitions 2");
+        at(source, "produce -t t -p 0 -m first");
+    }
+    once(&a, &b, &[]);
+    at(&a, "produce -t t -p 1 -m missed -m kept");
+    at(&a, "topic trim t 1 -p 1 --yes");
+    has(&refusal(&a, &b, &[]), "has deleted the offsets 0..1");
+
+    at(&a, "produce -t t -p 0 -m missed -m kept");
+    at(&a, "topic trim t 2 -p 0 --yes");
+    at(&b, "topic fence t 2");
+    has(&refusal(&a, &b, &["--skip-trimmed", "--yes", "--fencing-token", "1"]), "fencing token 1");
+    assert_eq!(at(&b, "consume -t t"), "first\n");
+
+    at(&b, "topic trim t 1 -p 0 --yes");
+    has(&refusal(&other, &b, &[]), "nothing shows that this source continues it");
+}

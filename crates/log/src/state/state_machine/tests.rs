@@ -30,6 +30,8 @@ fn suffix(word: &str, sign: char) -> (&str, Option<u64>) {
 fn command(word: &str, id: u32) -> Option<Command> {
     let verbs = ["+", "new-", "grow", "delete", "fence", "mirror", "trim", "skip", "count", "raise"];
     let (verb, rest) = verbs.into_iter().find_map(|verb| Some((verb, word.strip_prefix(verb)?)))?;
+    let (rest, fencing_token) = suffix(rest, '#');
+    let (rest, expected_offset) = suffix(rest, '=');
     let (rest, term) = suffix(rest, '@');
     let (term, number) = (term.unwrap_or(1), rest.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or(0));
     let (set, same) = (|change| Command::SetTopic { topic: id, change }, TopicChange::default());
@@ -42,7 +44,7 @@ fn command(word: &str, id: u32) -> Option<Command> {
         "fence" => set(TopicChange { fencing_token: Some(number), token_required: Some(rest.ends_with('!')), ..same }),
         "mirror" => set(TopicChange { mirror_of: Some(rest.to_owned()), ..same }),
         "trim" => Command::Trim(vec![(id, number)]),
-        "skip" => Command::ContinueAt { partition: id, offset: number },
+        "skip" => Command::ContinueAt { partition: id, offset: number, expected_offset, fencing_token },
         "count" => Command::CountTime { term, ms: number },
         _ => Command::RaiseLevel { term, level: FeatureLevel(number as u32) },
     })
@@ -120,6 +122,7 @@ fn a_cluster_has_at_most_a_thousand_topics_beside_the_default_one() {
 fn only_a_mirror_writes_a_mirrored_topic_and_may_move_its_end() {
     check("1~ skip5 mirrorX 1 2~ mirror 1~ 1", "NotMirrored NotMirrored set Mirrored at0 set NotMirrored at2");
     check("mirrorX 2~ skip2 trim0 skip1 skip7 trim0 1~", "set at0 nothing from0 next=2 nothing from7 at7");
+    check("mirrorX 2~ fence5! skip9 skip9#4 skip9=0#5 skip9=2#5", "set at0 set fenced5 fenced5 next=2 nothing");
     check("mirrorX skip18446744073709551615", "set Offset");
 }
 

@@ -102,7 +102,10 @@ fn the_largest_checkpoint_fits_into_a_message() {
     for number in 0..2 * PARTITIONS_MAX as u32 {
         let (id, partition) = ((1 << 62) + u64::from(number), 1 + number / 2);
         apply(Kind::Command, Command::RegisterProducer { id }.encode());
-        apply(Kind::Command, Command::ContinueAt { partition, offset: 1 << 60 }.encode());
+        apply(
+            Kind::Command,
+            Command::ContinueAt { partition, offset: 1 << 60, expected_offset: None, fencing_token: None }.encode(),
+        );
         for sequence in 0..5 {
             let mut append = Append { partition, ..vec![Bytes::new()].into() };
             append.conditions.mirror = true;
