@@ -323,8 +323,9 @@ async fn pump(
     if matches!(why, Some(Why::Interrupted)) && unsettled.has_more() {
         eprintln!("stopping: waiting for the answers to the records that were sent (a second signal stops at once)");
     }
-    let refuses_the_rest =
-        matches!(&why, Some(Why::Answer(Error::Server(refused))) if refused.is_final_for_the_producer());
+    // With several partitions, acknowledged lines can follow refused ones, so each refused line must count.
+    let refuses_the_rest = !summary.has_several_partitions
+        && matches!(&why, Some(Why::Answer(Error::Server(refused))) if refused.is_final_for_the_producer());
     loop {
         let settled = seedlog_runtime::select! {
             settled = unsettled.next() => settled,
@@ -334,6 +335,7 @@ async fn pump(
         let Some((settled, place)) = settled else { break };
         // When the log refuses this producer, the later lines count as not sent.
         if refuses_the_rest && settled.as_ref().is_err_and(|error| error.outcome() == Outcome::NotWritten) {
+            sent_all = false;
             continue;
         }
         if let Some(failed) = summary.count(settled, place, progress) {

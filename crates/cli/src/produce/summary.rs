@@ -143,6 +143,7 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         Why::Interrupted => INTERRUPTED,
         _ => FAILED,
     };
+    let is_forgotten = matches!(why, Why::Answer(Error::Server(ApiError::ProducerForgotten { .. })));
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
         // The server names the record's place in the batch, but the user knows lines.
@@ -161,7 +162,6 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
     }
-    let is_forgotten = matches!(why, Why::Answer(Error::Server(seedlog_client::ApiError::ProducerForgotten { .. })));
     if *resumes && !is_forgotten {
         message += "\n  the same command goes on with the lines that are missing";
     } else if let Some(line) = summary.failed_line.filter(|_| summary.has_several_partitions) {
