@@ -36,6 +36,7 @@ mod client;
 mod cluster;
 mod conditions;
 mod error;
+pub mod kafka;
 pub mod mirror;
 mod produce_stream;
 mod tail;

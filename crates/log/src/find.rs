@@ -5,6 +5,7 @@
 
 use crate::chunk::Chunk;
 use crate::error::{Damage, ReadError};
+use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{Frame, FrameHeader, STORE_HEADER_BYTES};
@@ -88,6 +89,21 @@ impl Reader {
     /// Damage and I/O errors. They name the file and the position.
     pub fn offset_at(&self, partition: PartitionId, offsets: Range<u64>, time_ms: u64) -> Result<u64, ReadError> {
         self.skip_while(partition, offsets, |header| header.time_ms < time_ms)
+    }
+
+    /// An offset before which all records of the partition have smaller timestamps than `timestamp_ms`. It is the start
+    /// of the segment that has the first other record. Only segments that began by the entry `index` count.
+    ///
+    /// # Errors
+    /// If an offset table can neither be read nor computed.
+    pub fn timestamp_point(&self, partition: PartitionId, index: u64, timestamp_ms: u64) -> Result<u64, ReadError> {
+        self.segments.with_table(|table| {
+            let is_before = |offsets: &OffsetTable| offsets.end(partition).timestamp_ms_max < timestamp_ms;
+            match self.segments.count_while(table, table.begun_by(index), usize::MAX, is_before)? {
+                0 => Ok(0),
+                before => Ok(self.segments.offset_table(table, before - 1)?.end(partition).next_offset),
+            }
+        })
     }
 
     /// A binary search for the first of `offsets` whose frame does not satisfy `is_before`. Purged records are before it.

@@ -1,13 +1,13 @@
 //! The offset table of a segment says where each partition stood when the segment began. It is a part of the segment's
 //! `.state` file. The log keeps the last used tables in memory.
 
-use crate::state::partition::PartitionId;
+use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::topics::Topics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Holds 17 tables of 10,000 partitions, which is enough for a binary search over 100,000 segments.
-const CACHE_BYTES_MAX: usize = 4 << 20;
+/// Holds 19 tables of 10,000 partitions, which is enough for a binary search over 100,000 segments.
+const CACHE_BYTES_MAX: usize = 6 << 20;
 
 pub(crate) struct OffsetTable {
     /// Sorted by id.
@@ -15,19 +15,21 @@ pub(crate) struct OffsetTable {
     next_id: PartitionId,
 }
 
-/// Both numbers only grow from segment to segment: they are 0 before the partition is created, and the largest possible
+/// All numbers only grow from segment to segment: they are 0 before the partition is created, and the largest possible
 /// ones after it is deleted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct End {
     pub next_offset: u64,
     pub appended_bytes: u64,
+    pub timestamp_ms_max: u64,
 }
 
 impl OffsetTable {
     pub fn of(topics: &Topics) -> OffsetTable {
-        let ends = topics
-            .partitions()
-            .map(|it| (it.id, End { next_offset: it.next_offset, appended_bytes: it.appended_bytes }));
+        let ends =
+            topics.partitions().map(|&PartitionState { id, next_offset, appended_bytes, timestamp_ms_max, .. }| {
+                (id, End { next_offset, appended_bytes, timestamp_ms_max })
+            });
         OffsetTable { ends: ends.collect(), next_id: topics.next_id() }
     }
 
@@ -35,7 +37,7 @@ impl OffsetTable {
         let absent = if partition < self.next_id { u64::MAX } else { 0 };
         match self.ends.binary_search_by_key(&partition, |(id, _)| *id) {
             Ok(at) => self.ends[at].1,
-            Err(_) => End { next_offset: absent, appended_bytes: absent },
+            Err(_) => End { next_offset: absent, appended_bytes: absent, timestamp_ms_max: absent },
         }
     }
 

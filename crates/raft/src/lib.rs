@@ -83,7 +83,7 @@ pub use repair::startup::{Repairing, StartContext};
 pub use seedlog_log::HeldBack;
 pub use settings::{HEARTBEAT_MS, NodeConfig};
 pub use standing::Standing;
-pub use status::{Member, Role, Status};
+pub use status::{Member, Role, Status, broker_id};
 pub use stop::StopReason;
 pub use storage::sync_latency::SyncLatency;
 pub use topics::{Topic, Topics};

@@ -26,6 +26,17 @@ impl Partition {
         self.id
     }
 
+    /// Whether the applied state of this node has no next sequence for the producer with this id. See
+    /// [`seedlog_log::Conditions::any_start`].
+    pub fn is_untracked(&self, producer: u64) -> bool {
+        self.node.applied().state.producers.is_untracked(producer, self.id)
+    }
+
+    /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.
+    pub fn shows_append_time(&self) -> bool {
+        self.node.applied().state.topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time)
+    }
+
     /// The partition at the last applied entry, and this entry.
     pub(crate) fn applied(&self) -> Result<(PartitionState, Option<EntryId>), ReadError> {
         let applied = self.node.applied();

@@ -89,11 +89,19 @@ impl Partition {
     /// The first offset that this node can read, and the offset after the last one. Both are 0 if the topic was
     /// deleted.
     pub fn range(&self) -> (u64, u64) {
-        let Ok((applied, _)) = self.applied() else { return (0, 0) };
+        self.local_range().unwrap_or_default()
+    }
+
+    /// As [`Partition::range`].
+    ///
+    /// # Errors
+    /// If the topic was deleted.
+    pub fn local_range(&self) -> Result<(u64, u64), ReadError> {
+        let (applied, _) = self.applied()?;
         // The state of an installed snapshot is older than the trim that caused the snapshot. So its `first_offset` can
         // lie before the first record on the disk.
         let kept = self.node.log_store().reader().first_offset_kept(self.id);
-        (applied.first_offset.max(kept.min(applied.next_offset)), applied.next_offset)
+        Ok((applied.first_offset.max(kept.min(applied.next_offset)), applied.next_offset))
     }
 
     /// As [`Partition::range`], but confirmed by the leader: it includes all records that were acknowledged before this
@@ -117,6 +125,18 @@ impl Partition {
         self.node.durable(last).await?;
         let found = self.read_with(move |reader| reader.offset_at(id, first_offset..next_offset, time_ms)).await?;
         Ok(found..next_offset)
+    }
+
+    /// The offsets to search for the first record whose own timestamp is at least `timestamp_ms`. The range is empty if
+    /// this node has applied no such record.
+    ///
+    /// # Errors
+    /// As [`Partition::read`].
+    pub async fn offsets_to_search(&self, timestamp_ms: u64) -> Result<Range<u64>, ReadError> {
+        let (PartitionState { id, first_offset, next_offset, timestamp_ms_max, .. }, last) = self.applied()?;
+        let Some(last) = last.filter(|_| timestamp_ms <= timestamp_ms_max) else { return Ok(next_offset..next_offset) };
+        let point = self.read_with(move |reader| reader.timestamp_point(id, last.index, timestamp_ms)).await?;
+        Ok(point.max(first_offset)..next_offset)
     }
 
     /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`.

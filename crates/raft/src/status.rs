@@ -51,6 +51,11 @@ pub struct Member {
     pub matched_index: Option<u64>,
 }
 
+/// The id of a node for Kafka's clients: the low 31 bits. The leader adds no member whose broker id is taken.
+pub fn broker_id(node_id: u64) -> i32 {
+    (node_id & i32::MAX as u64) as i32
+}
+
 impl Member {
     pub(crate) fn shown(&self) -> String {
         format!("{} ({:016x}, level {})", self.name, self.node_id, self.level)

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::partition::Partition;
 use rand::Rng as _;
 use seedlog_log::{
-    Command, HeldBack, Outcome, PartitionId, ProducerSequence, Refusal, TopicChange, TopicId, TopicInfo,
+    Command, HeldBack, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
 };
 use std::sync::Arc;
 
@@ -59,6 +59,19 @@ impl Topics {
         self.node.change_topic(Command::CreateTopic { name: name.to_owned(), settings }).await
     }
 
+    /// Checks the creation of a topic, or the change of the topic `existing`, against the applied state of this node.
+    ///
+    /// # Errors
+    /// The refusal that the log would give.
+    pub fn dry_run(&self, name: &str, existing: Option<TopicId>, change: TopicChange) -> Result<(), Refusal> {
+        let state = self.node.applied().state.clone();
+        let command = match existing {
+            Some(topic) => Command::SetTopic { topic, change },
+            None => Command::CreateTopic { name: name.to_owned(), settings: change },
+        };
+        state.dry_run(command).map(drop)
+    }
+
     /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not hand
     /// out an id that a client still uses.
     ///
@@ -92,6 +105,11 @@ impl Topic {
     /// The topic in the applied state of this node. `None` if it was deleted.
     pub fn info(&self) -> Option<TopicInfo> {
         self.node.applied().state.topics.info(self.id())
+    }
+
+    /// As [`Topic::info`], without the partitions.
+    pub fn settings(&self) -> Option<Settings> {
+        Some(self.node.applied().state.topics.get(self.id())?.settings.clone())
     }
 
     /// The epoch and the next sequence of a producer in each partition, in the applied state of this node. `None` if

@@ -24,6 +24,8 @@ pub(crate) const PRODUCER_ID: usize = 43;
 const PRODUCER_EPOCH: usize = 51;
 const BASE_SEQUENCE: usize = 53;
 pub(crate) const COUNT: usize = 57;
+/// A bit in the second byte of the attributes.
+const APPEND_TIME: u8 = 8;
 
 /// The bytes of exactly one batch, whose header is consistent. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +76,20 @@ impl Batch {
             epoch: u16::from_be_bytes(get(header, PRODUCER_EPOCH)),
             sequence: u32::from_be_bytes(get(header, BASE_SEQUENCE)),
         })
+    }
+
+    /// The largest timestamp according to the header, in milliseconds since 1970. -1 if the header is not complete.
+    pub fn timestamp_ms_max_of(bytes: &[u8]) -> i64 {
+        bytes.get(..HEADER_BYTES).map_or(-1, |header| i64::from_be_bytes(get(header, MAX_TIMESTAMP)))
+    }
+
+    /// A copy in which Kafka's clients see `time_ms` as the timestamp of each record ("LogAppendTime"). A log does not
+    /// accept such a batch.
+    pub fn with_append_time(&self, time_ms: i64) -> Batch {
+        let mut bytes = self.0.to_vec();
+        bytes[ATTRIBUTES + 1] |= APPEND_TIME;
+        set(&mut bytes, MAX_TIMESTAMP, &time_ms.to_be_bytes());
+        Batch(sealed(bytes))
     }
 
     /// The same records from another producer, with a new checksum. Copies the bytes only if they are shared.

@@ -1,4 +1,4 @@
-//! [`Call`]: one call of a client, over gRPC or HTTP. Calls are counted and timed only here.
+//! [`Call`]: one call of a client, over gRPC, HTTP or Kafka's protocol. Calls are counted and timed only here.
 //!
 //! A call begins when its request arrives, and ends with the answer. Each request of a produce stream is one call. A tail
 //! a scrub or a backup is one call until its stream ends. A call that is dropped without an answer was cancelled.
@@ -9,6 +9,7 @@
 use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
+use seedlog_kafka::Api;
 use seedlog_runtime::clock::{self, Instant};
 #[cfg(feature = "http")]
 use seedlog_runtime::histogram::Distribution;
@@ -54,14 +55,23 @@ pub fn code_name(code: Code) -> &'static str {
 
 macro_rules! methods {
     ($($method:ident),* $(,)?) => {
-        /// The methods of `log.v1`. An HTTP request counts as the method that does the same.
+        /// The methods of `log.v1`, and Kafka's APIs. An HTTP request counts as the method that does the same.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Method {
-            $($method),*
+            $($method,)*
+            Kafka(Api),
         }
 
-        /// The methods, and their names in the protobuf files.
-        const METHODS: &[(Method, &str)] = &[$((Method::$method, stringify!($method))),*];
+        const GRPC_METHODS: &[Method] = &[$(Method::$method),*];
+
+        impl Method {
+            fn name(self) -> &'static str {
+                match self {
+                    $(Method::$method => stringify!($method),)*
+                    Method::Kafka(api) => api.method(),
+                }
+            }
+        }
     };
 }
 
@@ -91,7 +101,11 @@ methods!(
 
 impl Method {
     pub fn named(name: &str) -> Option<Method> {
-        METHODS.iter().find(|(_, known)| *known == name).map(|(method, _)| *method)
+        GRPC_METHODS.iter().copied().find(|method| method.name() == name)
+    }
+
+    fn all() -> impl Iterator<Item = Method> {
+        GRPC_METHODS.iter().copied().chain(Api::ALL.iter().copied().map(Method::Kafka))
     }
 
     /// Whether an answer ends only when its client wants no more.
@@ -102,7 +116,7 @@ impl Method {
 
 /// The finished calls of one node.
 pub struct Calls {
-    methods: [Finished; METHODS.len()],
+    methods: [Finished; GRPC_METHODS.len() + Api::ALL.len()],
     /// How many calls failed, by the reason in their errors.
     refused: Mutex<BTreeMap<Cow<'static, str>, u64>>,
     tracer: Tracer,
@@ -134,7 +148,7 @@ impl Calls {
 #[cfg(feature = "http")]
 impl Calls {
     pub fn by_method(&self) -> impl Iterator<Item = MethodCounts> {
-        self.methods.iter().zip(METHODS).map(|(finished, (_, method))| {
+        self.methods.iter().zip(Method::all().map(Method::name)).map(|(finished, method)| {
             let by_code = CODES.into_iter().zip(finished.by_code.iter().map(|count| count.load(Ordering::Relaxed)));
             MethodCounts {
                 method,
@@ -242,7 +256,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         let (Calls { methods, tracer, .. }, ended) = (&*self.calls, clock::now());
         let kept = self.trace.as_ref().and_then(|call| tracer.end(call, ended));
-        let finished = &methods[self.method as usize];
+        let finished = &methods[Method::all().take_while(|method| *method != self.method).count()];
         finished.by_code[self.code as usize].fetch_add(1, Ordering::Relaxed);
         if !self.waits {
             let trace_id = kept.as_ref().map(|kept| kept.call.context.trace_id);
@@ -251,7 +265,7 @@ impl Drop for Call {
         if let Some((caller, trace_id)) = self.logged.as_deref() {
             tracing::debug!(
                 target: REQUESTS,
-                method = METHODS[self.method as usize].1,
+                method = self.method.name(),
                 caller = caller.identity.as_ref().map(|identity| identity.subject.as_str()),
                 address = caller.address.map(tracing::field::display),
                 code = code_name(self.code),
@@ -262,7 +276,7 @@ impl Drop for Call {
         }
         if let Some(kept) = kept {
             let error = (self.code != Code::Ok).then(|| self.reason.to_string());
-            tracer.export(vec![kept.span(METHODS[self.method as usize].1, Kind::Server, vec![], error)]);
+            tracer.export(vec![kept.span(self.method.name(), Kind::Server, vec![], error)]);
         }
     }
 }
@@ -307,7 +321,7 @@ mod tests {
             [include_str!("../../../proto/log/v1/log.proto"), include_str!("../../../proto/log/v1/admin.proto")];
         let calls = files.iter().flat_map(|file| file.lines()).filter_map(|line| line.trim().strip_prefix("rpc "));
         let mut defined: Vec<_> = calls.map(|call| call.split('(').next().unwrap().trim()).collect();
-        let mut counted: Vec<_> = METHODS.iter().map(|(_, name)| *name).collect();
+        let mut counted: Vec<_> = GRPC_METHODS.iter().map(|method| method.name()).collect();
         defined.sort_unstable();
         counted.sort_unstable();
         assert_eq!(counted, defined);

@@ -91,7 +91,8 @@ impl Endpoints {
 
     /// From now on, serves the log and the services that `add` adds.
     pub fn open(self, service: Service, add: impl FnOnce(Services) -> Services) {
-        let serves = crate::add_log(add(self.guarded()), service.clone());
+        let serves =
+            crate::add_log(add(self.guarded()), service.clone()).with_kafka(crate::kafka::server(service.clone()));
         let Endpoints { stopping, stage, services, healthy, .. } = self;
         services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
         crate::follow_health(service.monitor().clone(), stopping, healthy);

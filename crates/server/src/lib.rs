@@ -1,6 +1,7 @@
-//! The API of a node: `log.v1.Log` and `log.v1.AdminService` over gRPC, and with the feature `http` also HTTP/JSON.
+//! The API of a node: `log.v1.Log` and `log.v1.AdminService` over gRPC, Kafka's protocol, and with the feature `http`
+//! also HTTP/JSON.
 //!
-//! Both end at the methods of [`Service`], which check a request, ask the node and translate the answer. Handlers keep
+//! All end at the methods of [`Service`], which check a request, ask the node and translate the answer. Handlers keep
 //! no state. "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
 #[cfg(feature = "http")]
@@ -20,6 +21,7 @@ mod grpc;
 mod health;
 #[cfg(feature = "http")]
 pub mod http;
+mod kafka;
 mod leader_hint;
 mod limits;
 #[cfg(not(madsim))]

@@ -69,9 +69,14 @@ impl Service {
 
     /// The topics that the caller may use, with all that was acknowledged before this call.
     pub(crate) async fn open_list(&self) -> Result<Vec<TopicInfo>, ApiError> {
-        let node = self.check(&ANY, ANY_TOPIC)?;
-        node.topics().confirm().await.map_err(|error| self.read_error(error, ""))?;
-        Ok(node.monitor().topics().into_iter().filter(|topic| self.may_see(&topic.name)).collect())
+        self.confirm().await?;
+        Ok(self.monitor().topics().into_iter().filter(|topic| self.may_see(&topic.name)).collect())
+    }
+
+    /// Returns when this node has applied all that was acknowledged before this call. Asks the leader, for a caller
+    /// with any permission.
+    pub(crate) async fn confirm(&self) -> Result<(), ApiError> {
+        self.check(&ANY, ANY_TOPIC)?.topics().confirm().await.map_err(|error| self.read_error(error, ""))
     }
 
     /// Registers a producer for a caller that may write to any topic, and returns the producer's id.
@@ -185,6 +190,12 @@ impl Opened<'_> {
         let created = created.map_err(|error| self.service.produce_error(error, self.name))?;
         tracing::info!(topic = self.name, partitions = created.partitions.len(), "a client has created a topic");
         Ok(created)
+    }
+
+    /// Checks the creation of the topic, or the change of `existing`, against the state of this node.
+    pub fn dry_run(&self, existing: Option<&Topic>, change: TopicChange) -> Result<(), ApiError> {
+        let checked = self.node.topics().dry_run(self.name, existing.map(Topic::id), change);
+        checked.map_err(|refusal| self.service.produce_error(refusal.into(), self.name))
     }
 
     pub fn deleted(&self) -> ApiError {

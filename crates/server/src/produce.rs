@@ -74,7 +74,7 @@ impl Service {
 
     /// Lets `read` go through the records. A small compressed batch can take milliseconds, so it does not use the
     /// threads of Raft.
-    async fn examine<T: Send + 'static>(
+    pub(crate) async fn examine<T: Send + 'static>(
         &self,
         batch: Batch,
         read: impl FnOnce(Batch, &Limits) -> Result<T, ApiError> + Send + 'static,
@@ -160,11 +160,15 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
         (_, _, false) => return Err(malformed("the request has a batch and records: set one of them".to_owned())),
     };
     // The handle of the partition fills in its id.
-    Ok(Append { partition: 0, conditions: Conditions { expected_offset, fencing_token, mirror }, batch })
+    Ok(Append {
+        partition: 0,
+        conditions: Conditions { expected_offset, fencing_token, mirror, any_start: false },
+        batch,
+    })
 }
 
 /// Checks every record, so that each reader can decode what the log stores.
-fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
+pub(crate) fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
     let (mut all_headers, count, max) = (0, batch.count() as usize, limits.batch_bytes_max);
     let batch = batch.check(max, |record| {
         let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
@@ -306,7 +310,10 @@ mod tests {
         };
         let Append { conditions, batch, .. } = accept(request, &Limits::default()).unwrap();
         assert_eq!(batch.producer(), Some(ProducerSequence { id: 9, epoch: 2, sequence: 7 }));
-        assert_eq!(conditions, Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror: true });
+        assert_eq!(
+            conditions,
+            Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror: true, any_start: false }
+        );
     }
 
     #[tokio::test]

@@ -99,11 +99,19 @@ impl Service {
 fn change(given: Option<TopicChange>) -> seedlog_log::TopicChange {
     let TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of } =
         given.unwrap_or_default();
-    seedlog_log::TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of }
+    seedlog_log::TopicChange {
+        partitions,
+        bytes_max,
+        age_ms_max,
+        fencing_token,
+        token_required,
+        mirror_of,
+        shows_append_time: None,
+    }
 }
 
 fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
-    let Settings { retention, fence, mirror_of } = settings;
+    let Settings { retention, fence, mirror_of, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,

@@ -37,7 +37,7 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
 
 fn batches() -> [Append; 3] {
     let batch = Batch::from_iter(["", "two"]).with_producer(Some(ProducerSequence { id: 1, epoch: 1, sequence: 0 }));
-    let conditions = Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror: true };
+    let conditions = Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror: true, any_start: true };
     [
         Append::from(vec![Bytes::from_static(b"one")]),
         Append { partition: 2, conditions, batch },

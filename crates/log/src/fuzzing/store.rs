@@ -214,6 +214,7 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
                 mirror: flags & 32 != 0,
                 expected_offset: (flags & 4 != 0).then(|| input.u8().into()),
                 fencing_token: (flags & 8 != 0).then(|| input.u8().into()),
+                any_start: false,
             };
             let count = input.u8() % 4;
             let record = |_| {

@@ -12,7 +12,8 @@ use seedlog_records::{Batch, ProducerSequence};
 /// ```text
 /// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 | record batch |
 /// ```
-/// The numbers are little endian. Flag 4 says that a mirror writes. This crate reads only the header of the batch.
+/// The numbers are little endian. Flag 4 is [`Conditions::mirror`], and flag 8 [`Conditions::any_start`]. This crate
+/// reads only the header of the batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Append {
     pub partition: PartitionId,
@@ -29,6 +30,9 @@ pub struct Conditions {
     pub fencing_token: Option<u64>,
     /// Whether the topic must be a mirrored one, or must not be one.
     pub mirror: bool,
+    /// If the fold has lost track of the producer in this partition, the batch may have any sequence. Kafka's clients
+    /// expect this.
+    pub any_start: bool,
 }
 
 /// All that the fold reads of an [`Append`].
@@ -39,26 +43,30 @@ pub struct AppendHeader {
     pub producer: Option<ProducerSequence>,
     /// The number of records.
     pub count: u32,
+    /// The largest timestamp of the records, in milliseconds since 1970. 0 if it is negative.
+    pub timestamp_ms_max: u64,
 }
 
 const EXPECTED_OFFSET: u8 = 1;
 const FENCING_TOKEN: u8 = 2;
 const MIRROR: u8 = 4;
+const ANY_START: u8 = 8;
 /// All flags that this version knows.
-const KNOWN: u8 = 7;
+const KNOWN: u8 = 15;
 
 impl Append {
     /// The most bytes that a payload has before its batch.
     pub const PREFIX_BYTES_MAX: usize = 21;
 
     pub fn encode(&self) -> Bytes {
-        let Conditions { expected_offset, fencing_token, mirror } = self.conditions;
+        let Conditions { expected_offset, fencing_token, mirror, any_start } = self.conditions;
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let mut out = BytesMut::with_capacity(Append::PREFIX_BYTES_MAX + self.batch.bytes().len());
         out.put_u8(
             flag(expected_offset.is_some(), EXPECTED_OFFSET)
                 | flag(fencing_token.is_some(), FENCING_TOKEN)
-                | flag(mirror, MIRROR),
+                | flag(mirror, MIRROR)
+                | flag(any_start, ANY_START),
         );
         out.put_u32_le(self.partition);
         [expected_offset, fencing_token].into_iter().flatten().for_each(|number| out.put_u64_le(number));
@@ -78,7 +86,8 @@ impl Append {
     pub fn inspect(payload: &[u8]) -> Result<AppendHeader, BadPayload> {
         let (partition, conditions, batch) = split(payload).ok_or(bad(payload))?;
         let count = Batch::count_of(batch).map_err(|_| bad(payload))?;
-        Ok(AppendHeader { partition, conditions, producer: Batch::producer_of(batch), count })
+        let timestamp_ms_max = Batch::timestamp_ms_max_of(batch).try_into().unwrap_or(0);
+        Ok(AppendHeader { partition, conditions, producer: Batch::producer_of(batch), count, timestamp_ms_max })
     }
 }
 
@@ -104,7 +113,8 @@ fn split(mut payload: &[u8]) -> Option<(PartitionId, Conditions, &[u8])> {
     let partition = payload.try_get_u32_le().ok()?;
     let mut number = |flag: u8| (flags & flag != 0).then(|| payload.try_get_u64_le()).transpose().ok();
     let (expected_offset, fencing_token) = (number(EXPECTED_OFFSET)?, number(FENCING_TOKEN)?);
-    Some((partition, Conditions { expected_offset, fencing_token, mirror: flags & MIRROR != 0 }, payload))
+    let (mirror, any_start) = (flags & MIRROR != 0, flags & ANY_START != 0);
+    Some((partition, Conditions { expected_offset, fencing_token, mirror, any_start }, payload))
 }
 
 #[cfg(test)]
@@ -116,13 +126,14 @@ mod tests {
         for (expected_offset, fencing_token, mirror) in
             [(None, None, false), (Some(0), Some(7), false), (None, Some(1), true)]
         {
-            let conditions = Conditions { expected_offset, fencing_token, mirror };
+            let conditions = Conditions { expected_offset, fencing_token, mirror, any_start: !mirror };
             let producer = fencing_token.map(|id| ProducerSequence { id, epoch: 2, sequence: 3 });
             let append =
                 Append { partition: 9, conditions, batch: Batch::from_iter(["a", ""]).with_producer(producer) };
             let bytes = append.encode();
             assert_eq!(Append::decode(&bytes), Ok(append));
-            assert_eq!(Append::inspect(&bytes), Ok(AppendHeader { partition: 9, conditions, producer, count: 2 }));
+            let header = AppendHeader { partition: 9, conditions, producer, count: 2, timestamp_ms_max: 0 };
+            assert_eq!(Append::inspect(&bytes), Ok(header));
             assert!((0..bytes.len()).all(|end| Append::decode(&bytes.slice(..end)).is_err()));
         }
     }

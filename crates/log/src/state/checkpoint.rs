@@ -76,7 +76,7 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 5;
+const VERSION: u8 = 6;
 
 #[cfg(test)]
 mod tests {

@@ -24,6 +24,8 @@ pub struct PartitionState {
     pub kept_bytes: u64,
     /// Append time of the last record, in milliseconds since 1970.
     pub last_time_ms: u64,
+    /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.
+    pub timestamp_ms_max: u64,
 }
 
 impl PartitionState {

@@ -13,9 +13,19 @@ const ROW_BYTES: usize = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Producers {
-    /// For each producer id, the index of its last appended entry, or of its registration.
-    last_index: BTreeMap<u64, u64>,
+    by_id: BTreeMap<u64, Producer>,
     rows: BTreeMap<(u64, PartitionId), Row>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+struct Producer {
+    /// The index of the producer's last appended entry, or of its registration.
+    last_index: u64,
+    /// False if the fold learnt the id from a batch. The fold may then have forgotten earlier batches.
+    is_registered: bool,
+    /// The next partition id at the time when a topic with batches of the producer was first deleted. Later partitions
+    /// may have the same name, and Kafka's clients continue their sequences there.
+    recreated_from: Option<PartitionId>,
 }
 
 /// A producer in one partition.
@@ -23,17 +33,19 @@ pub struct Producers {
 struct Row {
     epoch: u16,
     next_sequence: u32,
+    /// How many sequences before the next one were appended. Sequences wrap, so at most half of them count.
+    records: u32,
     /// Count and first offset of the last batches of this epoch, the newest first. The count of an unused place is 0.
     batches: [(u32, u64); IN_FLIGHT_MAX],
 }
 
 impl Producers {
     pub fn len(&self) -> usize {
-        self.last_index.len()
+        self.by_id.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.last_index.is_empty()
+        self.by_id.is_empty()
     }
 
     /// The epoch and the next sequence of a producer in a partition. `None` if the fold does not know the producer.
@@ -43,14 +55,20 @@ impl Producers {
 
     /// A registered producer begins in each partition with epoch 0 and sequence 0.
     fn row(&self, id: u64, partition: PartitionId) -> Option<Row> {
-        self.rows.get(&(id, partition)).copied().or_else(|| self.last_index.contains_key(&id).then(Row::default))
+        self.rows.get(&(id, partition)).copied().or_else(|| self.by_id.get(&id)?.is_registered.then(Row::default))
+    }
+
+    /// Whether the fold cannot know with which sequence a Kafka client continues in the partition.
+    pub fn is_untracked(&self, id: u64, partition: PartitionId) -> bool {
+        let starts_at_0 = |it: &Producer| it.is_registered && it.recreated_from.is_none_or(|from| partition < from);
+        !self.rows.contains_key(&(id, partition)) && !self.by_id.get(&id).is_some_and(starts_at_0)
     }
 
     pub(crate) fn register(&mut self, id: u64, index: u64) -> Result<(), Refusal> {
-        if self.last_index.contains_key(&id) {
+        if self.by_id.contains_key(&id) {
             return Err(Refusal::ProducerExists);
         }
-        self.last_index.insert(id, index);
+        self.by_id.insert(id, Producer { last_index: index, is_registered: true, recreated_from: None });
         self.keep_budget();
         Ok(())
     }
@@ -79,10 +97,8 @@ impl Producers {
                 return Ok(Some(first_offset));
             }
         }
-        // Sequences wrap, so half of them count as earlier ones.
-        let is_earlier = records > 0 && behind <= ProducerSequence::SEQUENCE_MAX / 2;
         let (sequence, expected) = (sequence.into(), row.next_sequence.into());
-        Err(if is_earlier {
+        Err(if behind <= row.records {
             Refusal::SequenceTooOld { sequence, expected }
         } else {
             Refusal::SequenceGap { sequence, expected }
@@ -96,14 +112,18 @@ impl Producers {
             *row = Row { epoch: producer.epoch, ..Row::default() };
         }
         row.next_sequence = producer.after(placement.count).sequence;
+        row.records = row.records.saturating_add(placement.count).min(ProducerSequence::SEQUENCE_MAX / 2);
         row.batches.rotate_right(1);
         row.batches[0] = (placement.count, placement.first_offset);
-        self.last_index.insert(producer.id, index);
+        self.by_id.entry(producer.id).or_default().last_index = index;
         self.keep_budget();
     }
 
-    pub(crate) fn keep_partitions(&mut self, exists: impl Fn(PartitionId) -> bool) {
-        self.rows.retain(|(_, partition), _| exists(*partition));
+    /// Forgets the deleted partitions. `next_id` is the id of the next new partition.
+    pub(crate) fn keep_partitions(&mut self, exists: impl Fn(PartitionId) -> bool, next_id: PartitionId) {
+        for ((id, _), _) in self.rows.extract_if(.., |(_, partition), _| !exists(*partition)) {
+            self.by_id.entry(id).or_default().recreated_from.get_or_insert(next_id);
+        }
     }
 
     fn exceeds(&self, bytes_max: usize) -> bool {
@@ -116,13 +136,13 @@ impl Producers {
         if !self.exceeds(BYTES_MAX) {
             return;
         }
-        let mut by_index: Vec<(u64, u64)> = self.last_index.iter().map(|(id, index)| (*index, *id)).collect();
+        let mut by_index: Vec<(u64, u64)> = self.by_id.iter().map(|(id, it)| (it.last_index, *id)).collect();
         by_index.sort_unstable();
         for (_, id) in by_index {
             if !self.exceeds(BYTES_MAX - BYTES_MAX / 16) {
                 break;
             }
-            self.last_index.remove(&id);
+            self.by_id.remove(&id);
             self.rows.extract_if((id, 0)..=(id, PartitionId::MAX), |_, _| true).for_each(drop);
         }
     }

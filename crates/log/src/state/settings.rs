@@ -11,6 +11,8 @@ pub struct Settings {
     pub fence: Fence,
     /// The source of the mirror that writes the topic. Empty if other programs write it.
     pub mirror_of: String,
+    /// Whether Kafka's clients get the append time as the timestamp of a record. The other APIs give both times.
+    pub shows_append_time: bool,
 }
 
 /// The fencing token of a topic. The fold refuses batches with an older token.
@@ -56,6 +58,7 @@ pub struct TopicChange {
     pub fencing_token: Option<u64>,
     pub token_required: Option<bool>,
     pub mirror_of: Option<String>,
+    pub shows_append_time: Option<bool>,
 }
 
 impl TopicChange {
@@ -70,7 +73,7 @@ impl TopicChange {
 impl Settings {
     pub(crate) fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
         change.check()?;
-        let Settings { retention, fence, mirror_of } = self;
+        let Settings { retention, fence, mirror_of, shows_append_time } = self;
         let token = change.fencing_token.unwrap_or(fence.token);
         if token < fence.token {
             return Err(Refusal::Fenced { given: Some(token), current: fence.token });
@@ -82,6 +85,7 @@ impl Settings {
             },
             fence: Fence { token, required: change.token_required.unwrap_or(fence.required) },
             mirror_of: change.mirror_of.unwrap_or_else(|| mirror_of.clone()),
+            shows_append_time: change.shows_append_time.unwrap_or(*shows_append_time),
         })
     }
 

@@ -74,7 +74,10 @@ pub struct Step {
 enum Effect {
     /// Only the time changes.
     Unchanged(Outcome),
-    Append(Option<ProducerSequence>),
+    Append {
+        producer: Option<ProducerSequence>,
+        timestamp_ms_max: u64,
+    },
     Command(Box<Command>),
 }
 
@@ -102,7 +105,7 @@ impl State {
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
                     Outcome::Appended { first_offset, count: count @ 1.. } => {
                         placement = Placement { partition: append.partition, first_offset, count };
-                        Effect::Append(append.producer)
+                        Effect::Append { producer: append.producer, timestamp_ms_max: append.timestamp_ms_max }
                     }
                     outcome => Effect::Unchanged(outcome),
                 }
@@ -113,8 +116,10 @@ impl State {
 
     /// Checks for a repeated batch first: a batch that was appended stays appended, whatever has changed since.
     fn decide_records(&self, append: AppendHeader) -> Result<Outcome, Refusal> {
-        let AppendHeader { partition, conditions, producer, count } = append;
+        let AppendHeader { partition, conditions, producer, count, .. } = append;
         let (partition, settings) = self.topics.with_settings(partition).ok_or(Refusal::UnknownTopic)?;
+        let producer =
+            producer.filter(|it| !(conditions.any_start && self.producers.is_untracked(it.id, partition.id)));
         let repeated = producer.map_or(Ok(None), |producer| self.producers.check(producer, partition.id, count));
         if let Ok(Some(first_offset)) = repeated {
             return Ok(Outcome::Repeated { first_offset, count });
@@ -135,9 +140,9 @@ impl State {
         match effect {
             Effect::Unchanged(outcome) => outcome,
             Effect::Command(command) => self.run(*command, entry.id).unwrap_or_else(Outcome::Refused),
-            Effect::Append(producer) => {
+            Effect::Append { producer, timestamp_ms_max } => {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
-                self.topics_mut().append(placement, bytes as u64, time_ms);
+                self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
                 if let Some(producer) = producer {
                     Arc::make_mut(&mut self.producers).note(producer, placement, entry.id.index);
                 }
@@ -148,6 +153,14 @@ impl State {
         }
     }
 
+    /// The outcome that `command` would have now. Changes nothing.
+    ///
+    /// # Errors
+    /// If the fold would refuse the command.
+    pub fn dry_run(&self, command: Command) -> Result<Outcome, Refusal> {
+        self.clone().run(command, EntryId::default())
+    }
+
     fn run(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
         Ok(match command {
             Command::CreateTopic { name, settings } => {
@@ -156,7 +169,8 @@ impl State {
             Command::SetTopic { topic, change } => Outcome::Topic(self.topics_mut().set(topic, change)?.into()),
             Command::DeleteTopic { topic } => {
                 let deleted = self.topics_mut().delete(topic)?;
-                Arc::make_mut(&mut self.producers).keep_partitions(|id| self.topics.partition(id).is_some());
+                let exists = |id| self.topics.partition(id).is_some();
+                Arc::make_mut(&mut self.producers).keep_partitions(exists, self.topics.next_id());
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Topic(deleted.into())
             }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most topics beside `default`. With this limit and the next, the topics take at most 1.3 MB of a checkpoint.
+/// The most topics beside `default`. With this limit and the next, the topics take at most 1.4 MB of a checkpoint.
 pub const TOPICS_MAX: usize = 1000;
 /// The most partitions of all topics beside `default`.
 pub const PARTITIONS_MAX: usize = 10_000;
@@ -163,13 +163,14 @@ impl Topics {
     }
 
     /// `bytes` is the length of the batch's frame.
-    pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64) {
+    pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64, timestamp_ms_max: u64) {
         let at = self.position(placement.partition).expect("the fold has just found the partition");
         let partition = &mut self.partitions[at];
         partition.next_offset = placement.next_offset();
         partition.appended_bytes += bytes;
         partition.kept_bytes += bytes;
         partition.last_time_ms = time_ms;
+        partition.timestamp_ms_max = timestamp_ms_max.max(partition.timestamp_ms_max);
         self.kept_records += u64::from(placement.count);
     }
 

@@ -6,6 +6,7 @@ use crate::error::{ChangeError, ProduceError, ReadError};
 use crate::membership::Membership;
 use crate::node::Node;
 use crate::status::Member;
+use crate::status::broker_id;
 use crate::types::{Payload, Peer, Proposal, RaftEntry};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
@@ -93,6 +94,12 @@ impl Membership {
         let nodes = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
         if peer.level < level {
             return Err(ChangeError::TooOld { level, nodes: nodes() });
+        }
+        let mut others = self.node.monitor().status().members.into_iter().filter(|it| it.node_id != node_id);
+        if let Some(other) = others.find(|other| broker_id(other.node_id) == broker_id(node_id)) {
+            let advice = "start the new node with an empty data directory, so that it draws another id";
+            let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.shown());
+            return Err(ChangeError::Refused { reason });
         }
         let answer = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
         let silent = |status: tonic::Status| ChangeError::Refused {

@@ -61,6 +61,11 @@ impl Budget {
         (self.0 / (64 * MIB)).min(16)
     }
 
+    /// The most bytes of records in the response to a fetch of a Kafka client, unless its first batch is larger.
+    pub fn fetch_bytes(self) -> usize {
+        (self.0 / 256).min(4 * MIB)
+    }
+
     /// How many threads may run tasks. Each may decode or encode the largest message.
     pub fn threads(self) -> usize {
         (self.0 / (128 * MIB)).max(2)

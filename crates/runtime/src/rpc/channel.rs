@@ -1,6 +1,8 @@
 //! Dials a gRPC server.
 
+use super::stream::{self, ByteReader, ByteWriter};
 use crate::tls::ClientTls;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
@@ -57,6 +59,26 @@ impl Dialer {
         #[cfg(madsim)]
         let channel = endpoint.connect_lazy();
         Ok(channel)
+    }
+
+    /// Opens a connection for plain bytes to `address` (`host:port`).
+    ///
+    /// # Errors
+    /// If the address is malformed, or if no server accepts the connection within 2 s.
+    pub async fn connect(&self, address: &str) -> io::Result<(ByteReader, ByteWriter)> {
+        #[cfg(madsim)]
+        let connected = stream::connect(address);
+        #[cfg(not(madsim))]
+        let connected = async {
+            use tower_service::Service as _;
+            let uri = |address| endpoint(address).map(|it| it.uri().clone()).map_err(io::Error::other);
+            let (to, named) = (uri(address)?, uri(self.name.as_deref().unwrap_or(address))?);
+            Ok(match self.tls.clone() {
+                Some(tls) => stream::split(crate::tls::Connector { tls, named }.call(to).await?.into_inner()),
+                None => stream::split(crate::dial::dial(&to).await?),
+            })
+        };
+        crate::clock::timeout(CONNECT_MAX, connected).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
     pub fn has_tls(&self) -> bool {

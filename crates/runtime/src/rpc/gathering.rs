@@ -36,7 +36,6 @@ pub struct Gathering {
 impl Gathering {
     pub fn new(socket: Socket, connection: OpenConnection, caller: Caller) -> Gathering {
         let deadline = Box::pin(clock::sleep(FIRST_REQUEST_DEADLINE));
-        let caller = Caller { account: connection.account().clone(), ..caller };
         let transport = Transport::new(&caller.account);
         Gathering { socket, connection, caller, transport, awaited: PREFACE_BYTES, deadline, waited: false }
     }

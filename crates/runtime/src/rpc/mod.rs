@@ -1,5 +1,5 @@
 //! Serves and dials gRPC, in production and in the simulation: a [`Listener`] serves [`Services`], [`channel`] dials,
-//! and [`wire`] passes a message through its encoding.
+//! and [`wire`] passes a message through its encoding. The same port serves Kafka's protocol: see [`Kafka`].
 //!
 //! The simulation has its own serve loop. That of madsim-tonic waits for the first message of each connection before it
 //! accepts the next one, and continues a unary handler after its client has gone.
@@ -9,6 +9,8 @@ mod channel;
 #[cfg(not(madsim))]
 mod gathering;
 #[cfg(not(madsim))]
+mod multiplexer;
+#[cfg(not(madsim))]
 #[path = "serve_real.rs"]
 mod serve;
 #[cfg(madsim)]
@@ -16,9 +18,14 @@ mod serve;
 mod serve;
 #[cfg(not(madsim))]
 mod socket;
+#[cfg_attr(not(madsim), path = "stream_real.rs")]
+#[cfg_attr(madsim, path = "stream_simulated.rs")]
+mod stream;
 mod undecodable;
 mod wire;
 
+use futures_util::future::BoxFuture;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,8 +34,12 @@ pub use channel::{BadAddress, Dialer, channel, check_address};
 #[cfg(not(madsim))]
 pub use serve::Http;
 pub use serve::{Listener, Services};
+pub use stream::{ByteReader, ByteWriter};
 pub use undecodable::is_undecodable;
 pub use wire::{MESSAGE_BYTES_MAX, node_message_bytes_max, node_wire, wire, wire_stream};
+
+/// Serves a connection of a Kafka client to its end. An error of the kind `InvalidData` is logged.
+pub type Kafka = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;
 
 /// Returns the answer to calls of services that are not served.
 pub type Refusal = Arc<dyn Fn() -> tonic::Status + Send + Sync>;

@@ -1,13 +1,11 @@
 //! Serves gRPC with tonic, in production.
 
 use super::caller::{Caller, Guard};
-use super::gathering::Gathering;
-use super::socket::Socket;
+use super::multiplexer::Multiplexer;
 use super::undecodable::Blaming;
-use super::{DRAIN_MAX, FRAME_BYTES_MAX, OnUndecodable, Refusal};
-use crate::accept::accept;
+use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
 use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes};
-use crate::tls::{Handshakes, ServerTls};
+use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, stream};
@@ -56,6 +54,7 @@ pub struct Services {
     names: BTreeSet<&'static str>,
     refusal: Option<Refusal>,
     guard: Option<Guard>,
+    kafka: Option<Kafka>,
     no_memory: Option<fn(NoMemory) -> Status>,
     on_undecodable: Option<OnUndecodable>,
 }
@@ -75,6 +74,12 @@ impl Services {
     #[must_use]
     pub fn refuse_others(self, refusal: Refusal) -> Services {
         Services { refusal: Some(refusal), ..self }
+    }
+
+    /// Without `kafka`, the listener closes the connections of Kafka's clients.
+    #[must_use]
+    pub fn with_kafka(self, kafka: Kafka) -> Services {
+        Services { kafka: Some(kafka), ..self }
     }
 
     /// Asks `guard` before each call.
@@ -187,30 +192,6 @@ fn closing() -> Response<Body> {
     Status::unavailable("the node closes this connection").into_http()
 }
 
-/// Where connections come from.
-enum Incoming {
-    Plain(TcpListener),
-    Tls(Handshakes),
-}
-
-impl Incoming {
-    async fn next(&mut self) -> Gathering {
-        match self {
-            Incoming::Plain(listener) => {
-                let (socket, connection) = accept(listener).await;
-                let caller = Caller { address: socket.peer_addr().ok(), ..Caller::default() };
-                Gathering::new(Socket::Plain(socket), connection, caller)
-            }
-            Incoming::Tls(handshakes) => {
-                let accepted = handshakes.next().await;
-                let address = accepted.stream.get_ref().0.peer_addr().ok();
-                let caller = Caller { address, identity: Some(Arc::new(accepted.identity)), ..Caller::default() };
-                Gathering::new(Socket::Tls(Box::new(accepted.stream)), accepted.connection, caller)
-            }
-        }
-    }
-}
-
 impl Listener {
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Listener> {
         let listener = TcpListener::bind(address).await?;
@@ -251,13 +232,10 @@ impl Listener {
             shutdown.await;
             stopping.notify_one();
         };
-        let incoming = match self.tls {
-            None => Incoming::Plain(self.listener),
-            Some(tls) => Incoming::Tls(Handshakes::new(self.listener, tls)),
-        };
-        let next = async |mut incoming: Incoming| {
-            let accepted = incoming.next().await;
-            Some((Ok::<_, io::Error>(accepted), incoming))
+        let incoming = (Multiplexer::new(self.listener, self.tls), services.clone());
+        let next = async |(mut port, services): (Multiplexer, watch::Receiver<Services>)| {
+            let accepted = port.next(|| services.borrow().kafka.clone()).await;
+            Some((Ok::<_, io::Error>(accepted), (port, services)))
         };
         let window_bytes = Budget::current().window_bytes() as u32;
         let serve = Server::builder()

@@ -8,7 +8,8 @@
 //! The `bool` says whether the client expects a stream. Each connection carries one call.
 
 use super::caller::{Caller, Guard};
-use super::{DRAIN_MAX, OnUndecodable, Refusal};
+use super::stream::{Opening, split};
+use super::{DRAIN_MAX, Kafka, OnUndecodable, Refusal};
 use crate::sim::Moment;
 use crate::tls::ServerTls;
 use crate::{clock, sim, watch};
@@ -43,6 +44,7 @@ pub struct Services {
     by_name: HashMap<&'static str, Arc<Mutex<AnyService>>>,
     refusal: Option<Refusal>,
     guard: Option<Guard>,
+    kafka: Option<Kafka>,
 }
 
 impl Services {
@@ -54,6 +56,12 @@ impl Services {
     #[must_use]
     pub fn refuse_others(self, refusal: Refusal) -> Services {
         Services { refusal: Some(refusal), ..self }
+    }
+
+    /// Without `kafka`, the listener closes the connections of Kafka's clients.
+    #[must_use]
+    pub fn with_kafka(self, kafka: Kafka) -> Services {
+        Services { kafka: Some(kafka), ..self }
     }
 
     /// Asks `guard` before each call.
@@ -225,6 +233,15 @@ impl Connection {
         };
         // No message: the client only checked whether the port is open.
         let Ok(first) = first else { return };
+        if first.is::<Opening>() {
+            let Some(kafka) = self.services.borrow().kafka.clone() else { return };
+            let (reader, writer) = split(self.tx.clone(), rx, Some((self.peer_addr, self.local_addr)));
+            return crate::select! {
+                () = &mut gone => {}
+                _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
+                _ = kafka(sim::caller(self.peer_addr), reader, writer) => {}
+            };
+        }
         if self.tx.is_closed() {
             // The message may have been under way for many seconds.
             if !sim::may_serve_late() {

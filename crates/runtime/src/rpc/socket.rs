@@ -3,13 +3,37 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
 pub enum Socket {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
+}
+
+impl Socket {
+    pub fn tcp(&self) -> &TcpStream {
+        match self {
+            Socket::Plain(stream) => stream,
+            Socket::Tls(stream) => stream.get_ref().0,
+        }
+    }
+
+    /// The host that the client named in the TLS handshake (SNI).
+    pub fn server_name(&self) -> Option<&str> {
+        let Socket::Tls(stream) = self else { return None };
+        stream.get_ref().1.server_name()
+    }
+
+    /// Waits for the next byte, and leaves it for the next read. `None` if the connection ends first.
+    pub async fn peek(&mut self) -> Option<u8> {
+        let mut first = [0];
+        match self {
+            Socket::Plain(stream) => (stream.peek(&mut first).await.ok()? > 0).then_some(first[0]),
+            Socket::Tls(stream) => stream.fill_buf().await.ok()?.first().copied(),
+        }
+    }
 }
 
 /// Calls the same method of the stream inside.

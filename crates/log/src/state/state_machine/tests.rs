@@ -5,7 +5,8 @@ use crate::{BadTopic, Conditions, TopicChange};
 use seedlog_records::Batch;
 
 /// Records: `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in
-/// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~` comes from a mirror.
+/// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~` comes from a mirror, `*` may
+/// start at any sequence.
 ///
 /// Commands: `+p` registers the producer `p`. `new-a3` creates the topic `a` with three partitions, `grow4` gives a topic
 /// four, and `delete` deletes it. `fence3` sets the token, and `fence3!` also requires one. `mirrorX` sets the source of
@@ -51,15 +52,15 @@ fn command(word: &str, id: u32) -> Option<Command> {
 }
 
 fn append(word: &str, partition: u32) -> Append {
-    let mirror = word.ends_with('~');
-    let (word, fencing_token) = suffix(word.trim_end_matches('~'), '#');
+    let (mirror, any_start) = (word.ends_with('~'), word.ends_with('*'));
+    let (word, fencing_token) = suffix(word.trim_end_matches(['~', '*']), '#');
     let (word, expected_offset) = suffix(word, '=');
     let (word, epoch) = suffix(word, '^');
     let (word, count) = suffix(word, ':');
     let (word, sequence) = suffix(word, '@');
     let producer = sequence.map(|it| ProducerSequence::new(word.as_bytes()[0].into(), epoch.unwrap_or(0), it).unwrap());
     let batch: Batch = (0..count.unwrap_or_else(|| word.parse().unwrap())).map(|_| "").collect();
-    let conditions = Conditions { expected_offset, fencing_token, mirror };
+    let conditions = Conditions { expected_offset, fencing_token, mirror, any_start };
     Append { partition, conditions, batch: batch.with_producer(producer) }
 }
 

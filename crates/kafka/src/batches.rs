@@ -1,0 +1,44 @@
+//! [`Batches`]: the records of one partition in the response to a fetch.
+
+use crate::wire::{BadMessage, Decoder, Wire};
+use bytes::Bytes;
+use seedlog_records::Batch;
+
+/// Base offset and length, which come before the bytes that the length counts.
+const PREFIX_BYTES: usize = 12;
+/// With this leader epoch, a client never asks where an epoch ended. A stale answer would make it skip records.
+const NO_LEADER_EPOCH: i32 = -1;
+
+/// Whole batches, each with the offset of its first record. The encoding writes this offset into the batch's header.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Batches(pub Vec<(i64, Batch)>);
+
+impl Wire for Batches {
+    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+        let length: usize = self.0.iter().map(|(_, batch)| batch.bytes().len()).sum();
+        (length as i32).encode(version, out);
+        out.reserve(length);
+        for (first_offset, batch) in &self.0 {
+            let counted = &batch.bytes()[PREFIX_BYTES..];
+            first_offset.encode(version, out);
+            (counted.len() as i32).encode(version, out);
+            NO_LEADER_EPOCH.encode(version, out);
+            out.extend_from_slice(&counted[size_of_val(&NO_LEADER_EPOCH)..]);
+        }
+    }
+
+    /// Leaves out an incomplete last batch, which the protocol allows.
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        let (mut rest, mut batches) = (Bytes::decode(from)?, Vec::new());
+        while rest.len() >= PREFIX_BYTES {
+            let mut prefix = Decoder::of_response(&rest, from.version);
+            let first_offset = i64::decode(&mut prefix)?;
+            let length = PREFIX_BYTES + usize::try_from(i32::decode(&mut prefix)?).map_err(|_| BadMessage::Batch)?;
+            if length > rest.len() {
+                break;
+            }
+            batches.push((first_offset, Batch::parse(rest.split_to(length)).map_err(|_| BadMessage::Batch)?));
+        }
+        Ok(Batches(batches))
+    }
+}

@@ -1,0 +1,77 @@
+//! The error codes that seedlog sends.
+
+use crate::wire::{BadMessage, Decoder, Wire};
+use std::fmt;
+
+/// The default is [`ErrorCode::NONE`].
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub struct ErrorCode(pub i16);
+
+macro_rules! codes {
+    ($($name:ident = $code:literal, $retriable:literal;)*) => {
+        impl ErrorCode {
+            $(pub const $name: ErrorCode = ErrorCode($code);)*
+        }
+
+        /// Each code with its name, and whether clients send the request again.
+        pub(crate) const CODES: &[(ErrorCode, &str, bool)] = &[$((ErrorCode::$name, stringify!($name), $retriable)),*];
+    };
+}
+
+codes! {
+    NONE = 0, false;
+    OFFSET_OUT_OF_RANGE = 1, false;
+    CORRUPT_MESSAGE = 2, true;
+    UNKNOWN_TOPIC_OR_PARTITION = 3, true;
+    LEADER_NOT_AVAILABLE = 5, true;
+    NOT_LEADER_OR_FOLLOWER = 6, true;
+    REQUEST_TIMED_OUT = 7, true;
+    MESSAGE_TOO_LARGE = 10, false;
+    COORDINATOR_NOT_AVAILABLE = 15, true;
+    INVALID_TOPIC_EXCEPTION = 17, false;
+    NOT_ENOUGH_REPLICAS = 19, true;
+    INVALID_REQUIRED_ACKS = 21, false;
+    TOPIC_AUTHORIZATION_FAILED = 29, false;
+    CLUSTER_AUTHORIZATION_FAILED = 31, false;
+    UNSUPPORTED_SASL_MECHANISM = 33, false;
+    UNSUPPORTED_VERSION = 35, false;
+    TOPIC_ALREADY_EXISTS = 36, false;
+    INVALID_PARTITIONS = 37, false;
+    INVALID_REPLICATION_FACTOR = 38, false;
+    INVALID_REPLICA_ASSIGNMENT = 39, false;
+    INVALID_CONFIG = 40, false;
+    NOT_CONTROLLER = 41, true;
+    INVALID_REQUEST = 42, false;
+    POLICY_VIOLATION = 44, false;
+    OUT_OF_ORDER_SEQUENCE_NUMBER = 45, false;
+    DUPLICATE_SEQUENCE_NUMBER = 46, false;
+    INVALID_PRODUCER_EPOCH = 47, false;
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53, false;
+    KAFKA_STORAGE_ERROR = 56, true;
+    FETCH_SESSION_ID_NOT_FOUND = 70, true;
+    INVALID_RECORD = 87, false;
+}
+
+impl ErrorCode {
+    /// Whether Kafka's clients send the request again after this error.
+    pub fn is_retriable(self) -> bool {
+        CODES.iter().any(|(code, _, is_retriable)| *code == self && *is_retriable)
+    }
+}
+
+impl fmt::Debug for ErrorCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = CODES.iter().find(|(code, ..)| code == self).map_or("error", |(_, name, _)| name);
+        write!(f, "{name} ({})", self.0)
+    }
+}
+
+impl Wire for ErrorCode {
+    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+        self.0.encode(version, out);
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        i16::decode(from).map(ErrorCode)
+    }
+}

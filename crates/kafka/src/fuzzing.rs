@@ -1,0 +1,38 @@
+//! The fuzz target of the codec.
+
+use crate::api::{Api, with_apis};
+use crate::messages;
+use crate::wire::{Decoder, Wire};
+
+/// The first two bytes select an API and its version. The rest is decoded as its request and as its response.
+///
+/// # Panics
+/// If a decoded message does not keep its encoding.
+pub fn message(bytes: &[u8]) {
+    let [api, version, bytes @ ..] = bytes else { return };
+    let api = Api::ALL[usize::from(*api) % Api::ALL.len()];
+    let version = api.versions().start() + i16::from(*version) % api.versions().len() as i16;
+    macro_rules! check {
+        ($($name:ident = $key:literal, $versions:expr, $request:ident, $response:ident;)*) => {
+            match api {$(
+                Api::$name => {
+                    round_trip::<messages::$request>(bytes, version);
+                    round_trip::<messages::$response>(bytes, version);
+                }
+            )*}
+        };
+    }
+    with_apis!(check);
+}
+
+fn round_trip<M: Wire>(bytes: &[u8], version: i16) {
+    let Some(first) = reencoded::<M>(bytes, version) else { return };
+    assert!(first.len() <= bytes.len());
+    assert_eq!(reencoded::<M>(&first, version), Some(first));
+}
+
+fn reencoded<M: Wire>(bytes: &[u8], version: i16) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    M::decode(&mut Decoder::of_request(bytes, version)).ok()?.encode(version, &mut out);
+    Some(out)
+}

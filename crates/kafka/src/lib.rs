@@ -1,0 +1,24 @@
+//! The requests and responses of Kafka's protocol, in the versions before its "flexible" encoding. This crate has no
+//! I/O and no clock.
+//!
+//! [`Api`] lists the APIs and their versions. Each message is a struct that implements [`Wire`]. The decoder takes
+//! memory only for bytes that it has.
+//!
+//! Source: the "Kafka protocol guide" of Apache Kafka.
+
+mod api;
+mod batches;
+mod error_code;
+mod frame;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
+pub mod messages;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+pub use api::{Api, Request};
+pub use batches::Batches;
+pub use error_code::ErrorCode;
+pub use frame::{RequestHeader, request_frame, response_frame};
+pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Wire};

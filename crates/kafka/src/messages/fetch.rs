@@ -1,0 +1,86 @@
+//! The APIs that read records and find offsets.
+
+use super::by_topic::ByTopic;
+use crate::batches::Batches;
+use crate::error_code::ErrorCode;
+use crate::wire::messages;
+
+messages! {
+    FetchRequest {
+        replica_id: i32 = -1,
+        max_wait_ms: i32,
+        min_bytes: i32,
+        max_bytes: i32 = i32::MAX,
+        isolation_level: i8,
+        /// 0 means no session.
+        session_id: i32 [7..],
+        session_epoch: i32 [7..] = -1,
+        topics: Vec<ByTopic<FetchPartition>>,
+        forgotten_topics: Vec<ByTopic<i32>> [7..],
+        rack_id: String [11..],
+    }
+
+    FetchPartition {
+        partition: i32,
+        current_leader_epoch: i32 [9..] = -1,
+        offset: i64,
+        log_start_offset: i64 [5..] = -1,
+        max_bytes: i32 = 1 << 20,
+    }
+
+    FetchResponse {
+        throttle_time_ms: i32,
+        error: ErrorCode [7..],
+        session_id: i32 [7..],
+        topics: Vec<ByTopic<FetchedPartition>>,
+    }
+
+    FetchedPartition {
+        partition: i32,
+        error: ErrorCode,
+        /// The offset after the last record.
+        high_watermark: i64 = -1,
+        last_stable_offset: i64 = -1,
+        log_start_offset: i64 [5..] = -1,
+        aborted_transactions: Option<Vec<AbortedTransaction>> = Some(Vec::new()),
+        preferred_read_replica: i32 [11..] = -1,
+        /// The first batch may begin before the offset of the request.
+        batches: Batches,
+    }
+
+    AbortedTransaction {
+        producer_id: i64,
+        first_offset: i64,
+    }
+
+    ListOffsetsRequest {
+        replica_id: i32 = -1,
+        isolation_level: i8 [2..],
+        topics: Vec<ByTopic<OffsetQuery>>,
+    }
+
+    OffsetQuery {
+        partition: i32,
+        current_leader_epoch: i32 [4..] = -1,
+        /// Or [`LATEST`], or [`EARLIEST`].
+        timestamp: i64,
+    }
+
+    ListOffsetsResponse {
+        throttle_time_ms: i32 [2..],
+        topics: Vec<ByTopic<ListedOffset>>,
+    }
+
+    ListedOffset {
+        partition: i32,
+        error: ErrorCode,
+        timestamp: i64 = -1,
+        offset: i64 = -1,
+        leader_epoch: i32 [4..] = -1,
+    }
+}
+
+/// Stands for the offset after the last record.
+pub const LATEST: i64 = -1;
+/// Stands for the offset of the first record.
+pub const EARLIEST: i64 = -2;

@@ -1,0 +1,16 @@
+//! The messages of all APIs, with their fields in the order of the wire. Times are milliseconds, and timestamps count
+//! from 1970. A number that is not known is -1.
+
+mod by_topic;
+mod cluster;
+mod configs;
+mod fetch;
+mod produce;
+mod topics;
+
+pub use by_topic::*;
+pub use cluster::*;
+pub use configs::*;
+pub use fetch::*;
+pub use produce::*;
+pub use topics::*;

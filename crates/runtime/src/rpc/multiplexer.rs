@@ -1,0 +1,107 @@
+//! Tells the protocols on one port apart by the first byte of a connection, after TLS. Kafka's protocol begins with a
+//! length of at most 100 MiB, and HTTP with a letter.
+
+use super::caller::Caller;
+use super::gathering::Gathering;
+use super::socket::Socket;
+use super::{Kafka, stream};
+use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept, warn};
+use crate::clock;
+use crate::tls::{Handshakes, ServerTls};
+use std::io;
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+const KAFKA_FIRST_BYTE_MAX: u8 = 6;
+
+pub struct Multiplexer {
+    source: Source,
+    /// The connections whose first byte has not arrived.
+    undecided: JoinSet<Option<(u8, Accepted)>>,
+}
+
+enum Source {
+    Plain(TcpListener),
+    Tls(Handshakes),
+}
+
+struct Accepted {
+    socket: Socket,
+    connection: OpenConnection,
+    caller: Caller,
+}
+
+impl Multiplexer {
+    pub fn new(listener: TcpListener, tls: Option<Arc<ServerTls>>) -> Multiplexer {
+        let source = match tls {
+            None => Source::Plain(listener),
+            Some(tls) => Source::Tls(Handshakes::new(listener, tls)),
+        };
+        Multiplexer { source, undecided: JoinSet::new() }
+    }
+
+    /// Returns the next HTTP connection. Passes Kafka's connections to the result of `kafka`, or closes them.
+    pub async fn next(&mut self, kafka: impl Fn() -> Option<Kafka>) -> Gathering {
+        loop {
+            crate::select! {
+                Some(decided) = self.undecided.join_next() => match decided {
+                    Ok(Some((..=KAFKA_FIRST_BYTE_MAX, accepted))) => if let Some(kafka) = kafka() {
+                        drop(crate::spawn(accepted.serve(kafka)));
+                    },
+                    Ok(Some((_, http))) => return Gathering::new(http.socket, http.connection, http.caller),
+                    Ok(None) | Err(_) => {}
+                },
+                accepted = self.source.next() => drop(self.undecided.spawn(accepted.with_first_byte())),
+            }
+        }
+    }
+}
+
+impl Source {
+    async fn next(&mut self) -> Accepted {
+        let (socket, connection, identity) = match self {
+            Source::Plain(listener) => {
+                let (socket, connection) = accept(listener).await;
+                (Socket::Plain(socket), connection, None)
+            }
+            Source::Tls(handshakes) => {
+                let accepted = handshakes.next().await;
+                (Socket::Tls(Box::new(accepted.stream)), accepted.connection, Some(Arc::new(accepted.identity)))
+            }
+        };
+        let (address, host) = (socket.tcp().peer_addr().ok(), socket.server_name().map(Arc::from));
+        let caller = Caller { address, identity, host, account: connection.account().clone() };
+        Accepted { socket, connection, caller }
+    }
+}
+
+impl Accepted {
+    async fn with_first_byte(mut self) -> Option<(u8, Accepted)> {
+        let first = crate::select! {
+            () = self.caller.account.closed() => return None,
+            first = clock::timeout(FIRST_REQUEST_DEADLINE, self.socket.peek()) => first,
+        };
+        Some((first.inspect_err(|_| self.connection.was_silent()).ok()??, self))
+    }
+
+    async fn serve(self, kafka: Kafka) {
+        let Accepted { socket, connection, caller } = self;
+        // The protocol has no pings, and load balancers drop idle connections silently.
+        #[cfg(target_os = "linux")]
+        {
+            let every = std::time::Duration::from_secs(20);
+            let probes = socket2::TcpKeepalive::new().with_time(every).with_interval(every);
+            let _ = socket2::SockRef::from(socket.tcp()).set_tcp_keepalive(&probes);
+        }
+        let from = caller.address.map_or_else(|| "a client".to_owned(), |address| address.to_string());
+        let (reader, writer) = stream::split(socket);
+        let served = crate::select! {
+            () = connection.account().closed() => return,
+            served = kafka(caller, reader, writer) => served,
+        };
+        if let Some(error) = served.err().filter(|error| error.kind() == io::ErrorKind::InvalidData) {
+            warn("kafka", &format!("closed the Kafka connection of {from}: {error}"));
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! A connection that carries plain bytes, in production. Kafka's protocol uses it.
+
+use bytes::{BufMut as _, Bytes};
+use std::io;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter};
+
+/// The direction from the other side.
+pub struct ByteReader(BufReader<Box<dyn AsyncRead + Send + Sync + Unpin>>);
+
+/// The direction to the other side.
+pub struct ByteWriter(BufWriter<Box<dyn AsyncWrite + Send + Sync + Unpin>>);
+
+pub(super) fn split(socket: impl AsyncRead + AsyncWrite + Send + Sync + 'static) -> (ByteReader, ByteWriter) {
+    let (reader, writer) = tokio::io::split(socket);
+    (ByteReader(BufReader::new(Box::new(reader))), ByteWriter(BufWriter::new(Box::new(writer))))
+}
+
+impl ByteReader {
+    /// Returns exactly `length` bytes, and takes their memory at once. A cancelled call loses bytes.
+    ///
+    /// # Errors
+    /// If the connection ends first.
+    pub async fn read(&mut self, length: usize) -> io::Result<Bytes> {
+        let mut bytes = Vec::with_capacity(length).limit(length);
+        while bytes.has_remaining_mut() {
+            if self.0.read_buf(&mut bytes).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(bytes.into_inner().into())
+    }
+}
+
+impl ByteWriter {
+    /// The last bytes may wait for [`ByteWriter::flush`].
+    ///
+    /// # Errors
+    /// If the connection has ended.
+    pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes).await
+    }
+
+    /// # Errors
+    /// If the connection has ended.
+    pub async fn flush(&mut self) -> io::Result<()> {
+        self.0.flush().await
+    }
+
+    /// Sends the last bytes, and ends this direction.
+    ///
+    /// # Errors
+    /// If the connection has ended.
+    pub async fn close(mut self) -> io::Result<()> {
+        self.0.shutdown().await
+    }
+}

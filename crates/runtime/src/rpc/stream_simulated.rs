@@ -1,0 +1,79 @@
+//! A connection that carries plain bytes, in the simulation. It has the methods of `stream_real.rs`. The bytes travel as
+//! messages on the same kind of connection as a gRPC call, so the same faults apply.
+
+use crate::sim;
+use bytes::{Bytes, BytesMut};
+use madsim::net::{Endpoint, Receiver, Sender};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The first message of such a connection.
+pub(super) struct Opening;
+
+/// Each further message. `None` ends a direction.
+type Packet = Option<Vec<u8>>;
+
+/// The addresses of the sender and of the receiver. Only the server has them, and delays both directions.
+type Link = Option<(SocketAddr, SocketAddr)>;
+
+pub struct ByteReader {
+    packets: Receiver,
+    arrived: BytesMut,
+    link: Link,
+}
+
+pub struct ByteWriter {
+    packets: Arc<Sender>,
+    unsent: Vec<u8>,
+    link: Link,
+}
+
+pub(super) fn split(tx: Arc<Sender>, rx: Receiver, inbound: Link) -> (ByteReader, ByteWriter) {
+    let writer = ByteWriter { packets: tx, unsent: Vec::new(), link: inbound.map(|(from, to)| (to, from)) };
+    (ByteReader { packets: rx, arrived: BytesMut::new(), link: inbound }, writer)
+}
+
+pub(super) async fn connect(address: &str) -> io::Result<(ByteReader, ByteWriter)> {
+    let endpoint = Endpoint::connect(address).await?;
+    let (tx, rx) = endpoint.connect1(endpoint.peer_addr()?).await?;
+    tx.send(Box::new(Opening)).await?;
+    Ok(split(Arc::new(tx), rx, None))
+}
+
+async fn delay(link: Link) {
+    if let Some((from, to)) = link {
+        sim::dawdle(from, to).await;
+    }
+}
+
+impl ByteReader {
+    pub async fn read(&mut self, length: usize) -> io::Result<Bytes> {
+        while self.arrived.len() < length {
+            let packet = *self.packets.recv().await?.downcast::<Packet>().expect("only packets follow the opening");
+            self.arrived.extend_from_slice(&packet.ok_or(io::ErrorKind::UnexpectedEof)?);
+            delay(self.link).await;
+        }
+        Ok(self.arrived.split_to(length).freeze())
+    }
+}
+
+impl ByteWriter {
+    pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.unsent.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    pub async fn flush(&mut self) -> io::Result<()> {
+        if self.unsent.is_empty() {
+            return Ok(());
+        }
+        delay(self.link).await;
+        self.packets.send(Box::new(Packet::Some(std::mem::take(&mut self.unsent)))).await
+    }
+
+    pub async fn close(mut self) -> io::Result<()> {
+        self.flush().await?;
+        self.packets.send(Box::new(Packet::None)).await
+    }
+}

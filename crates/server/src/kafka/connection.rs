@@ -1,0 +1,120 @@
+//! Reads the requests of one connection, and passes each to its handler.
+//!
+//! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
+//! have their responses. Bytes that are no request end the connection, because the protocol has no response for them.
+
+use super::frame::{Frame, invalid};
+use super::handler::Handler;
+use super::produce::Writes;
+use super::responses::{Response, Responses};
+use super::{configs, fetch, metadata, offsets, produce, topics};
+use crate::service::Service;
+use futures_util::FutureExt as _;
+use futures_util::future::join;
+use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
+use seedlog_kafka::{Api, ErrorCode, RequestHeader};
+use seedlog_runtime::rpc::{ByteReader, ByteWriter, Kafka};
+use seedlog_runtime::{clock, select};
+use std::future::ready;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A socket that is closed with unread bytes drops its unsent ones. So the node reads on for this time.
+const LINGER_MAX: Duration = Duration::from_secs(1);
+
+pub fn server(service: Service) -> Kafka {
+    Arc::new(move |caller, reader, writer| serve(service.called_by(Some(&caller)), reader, writer).boxed())
+}
+
+async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
+    let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
+    let connection = Connection { service, responses, writes: Writes::default(), has_fetched: false };
+    let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
+    let _ = clock::timeout(LINGER_MAX, async { while reader.read(4 << 10).await.is_ok() {} }).await;
+    read.and(sent)
+}
+
+struct Connection {
+    service: Service,
+    responses: Responses,
+    writes: Writes,
+    /// Whether the leader has confirmed the state of this node for a fetch on this connection.
+    has_fetched: bool,
+}
+
+impl Connection {
+    async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
+        let (service, closing) = (self.service.clone(), self.writes.closing());
+        // A client takes a closed connection as the reason to ask another node.
+        let mut ended = pin!(async {
+            select! {
+                () = service.stopping().wait() => {}
+                _ = service.monitor().out_of_service() => {}
+                () = closing.wait() => {}
+            }
+        });
+        loop {
+            let frame = select! {
+                () = &mut ended => return Ok(()),
+                frame = Frame::begin(reader) => frame?,
+            };
+            self.handle(frame).await?;
+        }
+    }
+
+    async fn handle(&mut self, mut frame: Frame<'_>) -> io::Result<()> {
+        let Connection { service, responses, writes, has_fetched } = self;
+        let (RequestHeader { api_key, version, correlation_id, .. }, account) =
+            (frame.header.clone(), &service.caller().account);
+        let api = Api::with_key(api_key).ok_or_else(|| invalid(format!("the API {api_key} is not supported")))?;
+        let versions = api.versions();
+        macro_rules! respond {
+            (|$handler:ident, $request:pat_param| $response:expr) => {{
+                responses.drained().await?;
+                let mut handler = Handler::begin(service, api, version);
+                let (($request, _charge), $handler) = (frame.message(service).await?, &mut handler);
+                let response = Response::new(&$response, version, correlation_id, account);
+                handler.end();
+                response
+            }};
+            ($handle:path) => {
+                respond!(|handler, request| Box::pin($handle(handler, request)).await)
+            };
+        }
+        let response = match api {
+            // Clients begin with their newest version, and learn the supported ones from a response of version 0.
+            Api::ApiVersions if !versions.contains(&version) => {
+                frame.skip(frame.left()).await?;
+                Response::new(&api_versions(ErrorCode::UNSUPPORTED_VERSION), 0, correlation_id, account)
+            }
+            _ if !versions.contains(&version) => {
+                return Err(invalid(format!("the version of {api:?} is {version}, expected {versions:?}")));
+            }
+            Api::Produce => return writes.produce(Handler::begin(service, api, version), frame, responses).await,
+            Api::ApiVersions => respond!(|_handler, ApiVersionsRequest {}| api_versions(ErrorCode::NONE)),
+            Api::SaslHandshake => respond!(|handler, request| metadata::sasl_handshake(handler, request)),
+            Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
+            Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
+            Api::InitProducerId => respond!(produce::init_producer_id),
+            Api::Fetch => respond!(|handler, request| fetch::fetch(handler, request, has_fetched).await),
+            Api::ListOffsets => respond!(offsets::list_offsets),
+            Api::CreateTopics => respond!(topics::create),
+            Api::CreatePartitions => respond!(topics::create_partitions),
+            Api::DeleteTopics => respond!(topics::delete),
+            Api::DeleteRecords => respond!(topics::delete_records),
+            Api::DescribeLogDirs => respond!(topics::describe_log_dirs),
+            Api::DescribeConfigs => respond!(configs::describe),
+            Api::AlterConfigs => respond!(configs::replace),
+            Api::IncrementalAlterConfigs => respond!(configs::change),
+        };
+        responses.push(ready(response)).await;
+        Ok(())
+    }
+}
+
+fn api_versions(error: ErrorCode) -> ApiVersionsResponse {
+    let of = |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
+    ApiVersionsResponse { error, apis: Api::ALL.iter().map(of).collect(), throttle_time_ms: 0 }
+}

@@ -1,0 +1,58 @@
+//! Translates the errors of the API into Kafka's codes. The code decides what a client does next, so each uncertain
+//! outcome gets a code that clients retry.
+
+use seedlog_api::ApiError;
+use seedlog_kafka::ErrorCode;
+
+/// Why a request, or one part of it, failed.
+#[derive(Debug, Clone)]
+pub struct KafkaError {
+    pub code: ErrorCode,
+    /// Gives the message, and the reason in metrics and traces.
+    pub cause: ApiError,
+}
+
+impl KafkaError {
+    /// An error in the client's request.
+    pub fn new(code: ErrorCode, what: impl ToString) -> KafkaError {
+        KafkaError { code, cause: ApiError::Malformed { what: what.to_string() } }
+    }
+
+    /// The same error for an API that has `new` in place of the code `old`.
+    pub fn replacing(self, old: ErrorCode, new: ErrorCode) -> KafkaError {
+        KafkaError { code: if self.code == old { new } else { self.code }, ..self }
+    }
+
+    /// The same error for an API whose clients know only `code` as a reason to try again.
+    pub fn retried_as(self, code: ErrorCode) -> KafkaError {
+        KafkaError { code: if self.code.is_retriable() { code } else { self.code }, ..self }
+    }
+}
+
+impl From<ApiError> for KafkaError {
+    fn from(cause: ApiError) -> KafkaError {
+        use ApiError::*;
+        let code = match cause {
+            OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
+            RecordTooLarge { .. } | BatchTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
+            UnknownTopic { .. } | TopicDeleted { .. } | UnknownPartition { .. } => {
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            }
+            TopicExists { .. } => ErrorCode::TOPIC_ALREADY_EXISTS,
+            TopicRefused { .. } | Mirrored { .. } | Fenced { .. } => ErrorCode::POLICY_VIOLATION,
+            SequenceTooOld { .. } | SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            EpochTooOld { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+            // This node still knew the producer when it proposed the batch. The next try may start at any sequence.
+            ProducerForgotten { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            NoLeader | NotReady { .. } | Starting { .. } | BeingRepaired { .. } | ShuttingDown => {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            }
+            OutcomeUnknown => ErrorCode::REQUEST_TIMED_OUT,
+            DiskFull { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Unauthenticated | PermissionDenied { .. } => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            Internal { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
+            _ => ErrorCode::INVALID_REQUEST,
+        };
+        KafkaError { code, cause }
+    }
+}

@@ -1,0 +1,176 @@
+//! Fetch: reads the records that this node has applied, and waits for further ones.
+//!
+//! After OFFSET_OUT_OF_RANGE a client jumps to the start or the end, so the leader confirms this error. The leader also
+//! confirms the first fetch of a connection: this node may lag, and a reader may stop at the end that it sees first.
+
+use super::error::KafkaError;
+use super::handler::Handler;
+use crate::limits::READ_RECORDS_MAX;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use seedlog_api::ApiError;
+use seedlog_auth::Action;
+use seedlog_kafka::messages::{ByTopic, FetchPartition, FetchRequest, FetchResponse, FetchedPartition};
+use seedlog_kafka::{Batches, ErrorCode};
+use seedlog_log::StoredBatch;
+use seedlog_raft::Partition;
+use seedlog_records::HEADER_BYTES;
+use seedlog_runtime::memory::Budget;
+use seedlog_runtime::{buggify, clock, select};
+use std::time::Duration;
+
+/// The memory of a batch beside its bytes.
+const BATCH_BYTES: usize = 128;
+
+/// The progress of a request in one partition.
+struct Cursor<'a> {
+    name: &'a str,
+    partition: Partition,
+    next: u64,
+    /// How many bytes the client still takes from this partition.
+    room: usize,
+    batches: Batches,
+}
+
+/// The bytes of all batches in the response, and their limit.
+struct Size {
+    bytes: usize,
+    max: usize,
+}
+
+/// `is_confirmed` says whether the leader has confirmed an earlier fetch of this connection.
+pub async fn fetch(handler: &mut Handler, request: FetchRequest, is_confirmed: &mut bool) -> FetchResponse {
+    if request.session_epoch > 0 {
+        let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog has no fetch sessions");
+        return FetchResponse { error: handler.code(error), ..FetchResponse::default() };
+    }
+    let wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0).min(handler.service.limits().wait_ms_max);
+    let deadline = clock::now() + Duration::from_millis(wait_ms.into());
+    let mut cursors = Vec::new();
+    for topic in &request.topics {
+        for asked in &topic.partitions {
+            cursors.push(Cursor::open(handler, &topic.name, asked, is_confirmed).await);
+        }
+    }
+    let mut size = Size { bytes: 0, max: bytes(request.max_bytes).min(Budget::current().fetch_bytes()) };
+    loop {
+        let is_complete = read_all(handler, &mut cursors, &mut size).await;
+        if is_complete || size.bytes >= bytes(request.min_bytes) {
+            break;
+        }
+        handler.call.waits();
+        let mut grown: FuturesUnordered<_> =
+            cursors.iter().flatten().map(|it| it.partition.wait_for(it.next)).collect();
+        select! {
+            () = clock::sleep_until(deadline) => break,
+            () = handler.service.stopping().wait() => break,
+            _ = handler.service.monitor().out_of_service() => break,
+            Some(()) = grown.next() => if handler.service.monitor().stop_reason().is_some() {
+                break;
+            },
+        }
+    }
+    let mut results = cursors.into_iter().map(|cursor| cursor?.finish(handler));
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(&mut results).map(|(asked, result)| FetchedPartition {
+            partition: asked.partition,
+            ..result.unwrap_or_else(|error| FetchedPartition { error: handler.code(error), ..Default::default() })
+        });
+        ByTopic { name: topic.name.clone(), partitions: partitions.collect() }
+    });
+    FetchResponse { topics: topics.collect(), ..FetchResponse::default() }
+}
+
+fn bytes(limit: i32) -> usize {
+    limit.try_into().unwrap_or(0)
+}
+
+/// Reads what each partition has. Returns true if the client should not wait: after an error, or at a limit.
+async fn read_all(handler: &mut Handler, cursors: &mut [Result<Cursor<'_>, KafkaError>], size: &mut Size) -> bool {
+    let mut is_complete = false;
+    for slot in cursors {
+        if let Ok(cursor) = slot {
+            match cursor.read(handler, size).await {
+                Ok(has_more) => is_complete |= has_more,
+                Err(error) => *slot = Err(error),
+            }
+        }
+        is_complete |= slot.is_err();
+    }
+    is_complete
+}
+
+impl<'a> Cursor<'a> {
+    async fn open(
+        handler: &Handler,
+        name: &'a str,
+        asked: &FetchPartition,
+        is_confirmed: &mut bool,
+    ) -> Result<Cursor<'a>, KafkaError> {
+        if *is_confirmed {
+            match Cursor::local(handler, name, asked).await {
+                Err(error) if error.code == ErrorCode::OFFSET_OUT_OF_RANGE => {}
+                opened => return opened,
+            }
+        }
+        handler.confirm().await?;
+        *is_confirmed = true;
+        Cursor::local(handler, name, asked).await
+    }
+
+    async fn local(handler: &Handler, name: &'a str, asked: &FetchPartition) -> Result<Cursor<'a>, KafkaError> {
+        let partition = handler.partition(Some(Action::Consume), name, asked.partition).await?.partition;
+        let (next, room) = (asked.offset.cast_unsigned(), bytes(asked.max_bytes));
+        let cursor = Cursor { name, partition, next, room, batches: Batches::default() };
+        match cursor.range(handler)? {
+            (first, end) if (first..=end).contains(&next) => Ok(cursor),
+            (first, end) => Err(ApiError::OffsetOutOfRange { asked: next, first, next: end }.into()),
+        }
+    }
+
+    fn range(&self, handler: &Handler) -> Result<(u64, u64), ApiError> {
+        self.partition.local_range().map_err(|error| handler.service.read_error(error, self.name))
+    }
+
+    /// Adds the next batches. Returns whether a limit has left records unread. The first batch of a response is
+    /// complete even beyond the limits, so that each reader makes progress.
+    async fn read(&mut self, handler: &mut Handler, size: &mut Size) -> Result<bool, KafkaError> {
+        let (end, room) = (self.range(handler)?.1, self.room.min(size.max.saturating_sub(size.bytes)));
+        if self.next >= end || (room == 0 && size.bytes > 0) {
+            return Ok(self.next < end);
+        }
+        // The access control list may have changed during the wait.
+        handler.open(Some(Action::Consume), self.name)?;
+        let records_max = if buggify!("few_records") { 1 } else { READ_RECORDS_MAX };
+        let read = self.partition.read(self.next, records_max, room.max(1)).await;
+        let (shows_append_time, mut memory) = (self.partition.shows_append_time(), 0);
+        for stored in read.map_err(|error| handler.service.read_error(error, self.name))? {
+            let (length, next) = (stored.batch.bytes().len(), stored.next_offset());
+            if size.bytes > 0 && size.bytes + length > size.max {
+                // Further partitions would probably be read for nothing.
+                size.max = 0;
+                break;
+            }
+            handler.service.traffic().consumed.add(next - self.next, (length - HEADER_BYTES) as u64);
+            (self.next, self.room) = (next, self.room.saturating_sub(length));
+            size.bytes += length;
+            memory += length + BATCH_BYTES;
+            let StoredBatch { first_offset, append_time_ms, batch, .. } = stored;
+            let batch = if shows_append_time { batch.with_append_time(append_time_ms.cast_signed()) } else { batch };
+            self.batches.0.push((first_offset.cast_signed(), batch));
+        }
+        handler.count(memory);
+        Ok(self.next < end)
+    }
+
+    fn finish(self, handler: &Handler) -> Result<FetchedPartition, KafkaError> {
+        let (first, end) = self.range(handler)?;
+        Ok(FetchedPartition {
+            high_watermark: end.cast_signed(),
+            last_stable_offset: end.cast_signed(),
+            log_start_offset: first.cast_signed(),
+            batches: self.batches,
+            ..FetchedPartition::default()
+        })
+    }
+}
