@@ -61,6 +61,8 @@ pub struct Config {
     pub leave_on_stop: bool,
     /// Whether a first write through this node creates its topic.
     pub auto_create_topics: bool,
+    /// The partitions of a topic that a Kafka client creates through this node without a number of partitions.
+    pub kafka_partitions: u32,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
@@ -112,6 +114,7 @@ impl Config {
             dead_server_grace: Duration::from_secs(24 * 3600),
             leave_on_stop: false,
             auto_create_topics: true,
+            kafka_partitions: 1,
             level: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
             limits: Limits::default(),
@@ -222,6 +225,7 @@ impl Config {
         within("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
         let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
         within("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
+        within("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::PARTITIONS_MAX as u64)?;
         self.limits.check()?;
         // The largest possible call must fit.
         let (least, in_flight) =
@@ -309,6 +313,7 @@ mod tests {
                 Config { heartbeat: Duration::from_millis(1), ..config() },
                 "heartbeat_ms is 1, it must be from 10 to 10000",
             ),
+            (Config { kafka_partitions: 0, ..config() }, "kafka_partitions is 0, it must be from 1 to 10000"),
         ];
         for (config, wanted) in cases {
             let error = config.check().unwrap_err().to_string();

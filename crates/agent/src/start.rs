@@ -168,6 +168,7 @@ async fn start_node(
     let service = Service::new(node.clone(), identity.cluster_id, advertised, limits, stopping, heard, acl)
         .with_program(config.program.clone())
         .with_auto_create_topics(config.auto_create_topics)
+        .with_kafka_partitions(config.kafka_partitions)
         .with_client_addrs(config.client_addrs.clone());
     endpoints.open(service, |services| seedlog_raft::add_peer_service(services, node.clone()));
     Ok((identity, node, gossip, data_dir))

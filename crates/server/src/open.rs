@@ -166,8 +166,9 @@ impl Opened<'_> {
         }
     }
 
-    /// As [`Opened::confirmed`], but creates a missing topic for a write of `producer`, if the settings allow this.
-    pub async fn confirmed_or_created(&self, producer: Option<u64>) -> Result<Topic, ApiError> {
+    /// As [`Opened::confirmed`], but creates a missing topic with these `partitions` for a write of `producer`, if the
+    /// settings allow this.
+    pub async fn confirmed_or_created(&self, partitions: u32, producer: Option<u64>) -> Result<Topic, ApiError> {
         match self.confirmed(None).await {
             Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() => {}
             found => return found,
@@ -177,7 +178,7 @@ impl Opened<'_> {
         if let Some(id) = producer.filter(|id| !is_known(*id)) {
             return Err(ApiError::ProducerForgotten { id });
         }
-        match self.create(TopicChange::default()).await {
+        match self.create(TopicChange { partitions: Some(partitions), ..TopicChange::default() }).await {
             Ok(_) | Err(ApiError::TopicExists { .. }) => self.confirmed(None).await,
             // Only the creation is in doubt. No record was proposed, so the caller can try again.
             Err(ApiError::OutcomeUnknown) => Err(ApiError::NoLeader),

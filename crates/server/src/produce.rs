@@ -119,7 +119,7 @@ impl Write<'_> {
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
         let topic = match suits_new_topic {
-            true => self.opened.confirmed_or_created(producer.map(|producer| producer.id)).await?,
+            true => self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await?,
             false => self.opened.confirmed(self.topic_id).await?,
         };
         self.target_in(&topic).await

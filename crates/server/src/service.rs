@@ -57,6 +57,7 @@ struct Shared {
     program: Option<Arc<dyn Program>>,
     client_addrs: Option<ClientAddrs>,
     auto_create_topics: bool,
+    kafka_partitions: u32,
     round_robin: RoundRobin,
     was_without_room: AtomicBool,
     calls: Arc<Calls>,
@@ -93,6 +94,7 @@ impl Service {
             program: None,
             client_addrs: None,
             auto_create_topics: true,
+            kafka_partitions: 1,
             round_robin: RoundRobin::default(),
             was_without_room: AtomicBool::new(false),
             calls,
@@ -121,6 +123,12 @@ impl Service {
     /// Sets whether a first write creates its topic, which is the default. Call it before the first clone.
     pub fn with_auto_create_topics(mut self, creates: bool) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").auto_create_topics = creates;
+        self
+    }
+
+    /// Sets the partitions of a topic that a Kafka client creates without a number. Call it before the first clone.
+    pub fn with_kafka_partitions(mut self, partitions: u32) -> Service {
+        Arc::get_mut(&mut self.shared).expect("there is no clone yet").kafka_partitions = partitions;
         self
     }
 
@@ -198,6 +206,10 @@ impl Service {
 
     pub(crate) fn auto_create_topics(&self) -> bool {
         self.shared.auto_create_topics
+    }
+
+    pub(crate) fn kafka_partitions(&self) -> u32 {
+        self.shared.kafka_partitions
     }
 
     pub(crate) fn round_robin(&self) -> &RoundRobin {

@@ -36,7 +36,7 @@ impl Service {
         let opened = if for_produce { self.open(Action::Produce, &name)? } else { self.open_to_describe(&name)? };
         let producer_id = Some(producer_id).filter(|id| *id != 0);
         let topic = match topic_id {
-            None if for_produce => opened.confirmed_or_created(producer_id).await?,
+            None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
             _ => opened.confirmed(topic_id).await?,
         };
         // Read first, so that the offsets below include the producer's records.

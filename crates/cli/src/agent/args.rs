@@ -80,6 +80,10 @@ pub struct Flags {
           default_missing_value = "true", default_value = "true", value_name = "true|false")]
     pub auto_create_topics: String,
 
+    /// Partitions of a topic that a Kafka client creates without a number of partitions (Kafka's num.partitions)
+    #[arg(long, env = "SEEDLOG_KAFKA_PARTITIONS", default_value = "1", value_name = "N")]
+    pub kafka_partitions: String,
+
     /// Gossip addresses of nodes of the cluster to join; the node tries them until one answers
     #[arg(
         long,
@@ -239,7 +243,7 @@ pub struct Flags {
 }
 
 /// The names of all settings, in the order of the help: the keys that a file may have.
-pub const NAMES: [&str; 36] = [
+pub const NAMES: [&str; 37] = [
     "data-dir",
     "node-name",
     "bootstrap",
@@ -247,6 +251,7 @@ pub const NAMES: [&str; 36] = [
     "dead-server-grace",
     "leave-on-terminate",
     "auto-create-topics",
+    "kafka-partitions",
     "start-join-addrs",
     "bind-addr",
     "advertise-host",

@@ -26,6 +26,7 @@ pub struct Settings {
     dead_server_grace: Set<Age>,
     leave_on_terminate: Set<bool>,
     auto_create_topics: Set<bool>,
+    kafka_partitions: Set<u32>,
     start_join_addrs: Option<Set<Vec<HostPort>>>,
     bind_addr: Set<HostPort>,
     advertise_host: Option<Set<String>>,
@@ -65,6 +66,7 @@ impl Settings {
             dead_server_grace: layers.with_default("dead-server-grace", &args.dead_server_grace)?,
             leave_on_terminate: layers.with_default("leave-on-terminate", &args.leave_on_terminate)?,
             auto_create_topics: layers.with_default("auto-create-topics", &args.auto_create_topics)?,
+            kafka_partitions: layers.with_default("kafka-partitions", &args.kafka_partitions)?,
             start_join_addrs: layers.optional("start-join-addrs", joined(&args.start_join_addrs).as_deref())?,
             bind_addr: layers.with_default("bind-addr", &args.bind_addr)?,
             advertise_host: layers.optional("advertise-host", args.advertise_host.as_deref())?,
@@ -136,6 +138,7 @@ impl Settings {
         config.dead_server_grace = Duration::from_millis(self.dead_server_grace.value.0);
         config.leave_on_stop = self.leave_on_terminate.value;
         config.auto_create_topics = self.auto_create_topics.value;
+        config.kafka_partitions = self.kafka_partitions.value;
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
         self.gossip(&mut config).await?;

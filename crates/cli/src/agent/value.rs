@@ -91,6 +91,23 @@ impl Value for u16 {
     }
 }
 
+/// A count.
+impl Value for u32 {
+    const EXPECTED: &'static str = "a whole number";
+
+    fn from_text(text: &str) -> Option<u32> {
+        text.parse().ok()
+    }
+
+    fn from_file(value: &Json) -> Option<u32> {
+        value.as_u64().and_then(|number| number.try_into().ok())
+    }
+
+    fn shown(&self) -> Json {
+        json!(self)
+    }
+}
+
 /// Milliseconds.
 impl Value for u64 {
     const EXPECTED: &'static str = "a whole number of milliseconds";

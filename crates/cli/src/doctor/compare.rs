@@ -10,8 +10,14 @@ use std::time::Duration;
 /// Clocks that a program synchronises differ by milliseconds.
 const CLOCKS_APART_MS: i64 = 1000;
 /// Settings that should be the same on all nodes.
-const SAME: [&str; 5] =
-    ["auto-create-topics", "heartbeat-ms", "record-bytes-max", "batch-bytes-max", "dead-server-grace"];
+const SAME: [&str; 6] = [
+    "auto-create-topics",
+    "kafka-partitions",
+    "heartbeat-ms",
+    "record-bytes-max",
+    "batch-bytes-max",
+    "dead-server-grace",
+];
 
 pub fn findings(members: &[Member], answers: &[Answer]) -> Vec<Located> {
     let of_all = settings(answers).into_iter().chain(versions(members)).chain(voters(members));

@@ -65,7 +65,7 @@ async fn partitions(
     {
         failed_creation.clone().map_or(Ok(()), Err)?;
         let failed = |error| KafkaError::from(error).retried_as(ErrorCode::LEADER_NOT_AVAILABLE);
-        let created = opened.confirmed_or_created(None).await;
+        let created = opened.confirmed_or_created(handler.service.kafka_partitions(), None).await;
         return Ok(created.map_err(|error| failed_creation.insert(failed(error)).clone())?.partitions());
     }
     Ok(found?.partitions())

@@ -58,8 +58,8 @@ pub fn all(service: &Service, settings: &Settings) -> Vec<Setting> {
             "only a node with all acknowledged records can lead"),
         row("", "auto.create.topics.enable", &service.auto_create_topics(),
             "a client that may write to a missing topic can create it"),
-        row("", "num.partitions", &1,
-            "a topic that is created by its first use has one partition"),
+        row("", "num.partitions", &service.kafka_partitions(),
+            "the node's --kafka-partitions applies to a topic that a client creates without a number"),
         row("", "default.replication.factor", &voters,
             "each voter has all partitions"),
     ]

@@ -35,7 +35,8 @@ async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) ->
         let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
         return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
     }
-    let mut change = if topic.partitions == -1 { TopicChange::default() } else { growth(0, topic.partitions)? };
+    let default = handler.service.kafka_partitions().cast_signed();
+    let mut change = growth(0, if topic.partitions == -1 { default } else { topic.partitions })?;
     for Config { name, value } in &topic.configs {
         settings::set(&handler.service, &mut change, name, value.as_deref())?;
     }
