@@ -19,7 +19,13 @@ macro_rules! with_apis {
             Fetch = 1, 4..=11, FetchRequest, FetchResponse;
             ListOffsets = 2, 1..=5, ListOffsetsRequest, ListOffsetsResponse;
             Metadata = 3, 0..=8, MetadataRequest, MetadataResponse;
+            OffsetCommit = 8, 2..=7, OffsetCommitRequest, OffsetCommitResponse;
+            OffsetFetch = 9, 1..=5, OffsetFetchRequest, OffsetFetchResponse;
             FindCoordinator = 10, 0..=2, FindCoordinatorRequest, FindCoordinatorResponse;
+            JoinGroup = 11, 0..=5, JoinGroupRequest, JoinGroupResponse;
+            Heartbeat = 12, 0..=3, HeartbeatRequest, HeartbeatResponse;
+            LeaveGroup = 13, 0..=2, LeaveGroupRequest, LeaveGroupResponse;
+            SyncGroup = 14, 0..=3, SyncGroupRequest, SyncGroupResponse;
             SaslHandshake = 17, 0..=1, SaslHandshakeRequest, SaslHandshakeResponse;
             ApiVersions = 18, 0..=2, ApiVersionsRequest, ApiVersionsResponse;
             CreateTopics = 19, 2..=4, CreateTopicsRequest, CreateTopicsResponse;

@@ -5,6 +5,7 @@ mod by_topic;
 mod cluster;
 mod configs;
 mod fetch;
+mod groups;
 mod produce;
 mod topics;
 
@@ -12,5 +13,6 @@ pub use by_topic::*;
 pub use cluster::*;
 pub use configs::*;
 pub use fetch::*;
+pub use groups::*;
 pub use produce::*;
 pub use topics::*;

@@ -7,7 +7,7 @@ use super::frame::{Frame, invalid};
 use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
-use super::{configs, fetch, metadata, offsets, produce, topics};
+use super::{configs, fetch, metadata, no_groups, offsets, produce, topics};
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use futures_util::future::join;
@@ -108,6 +108,12 @@ impl Connection {
             Api::DescribeConfigs => respond!(configs::describe),
             Api::AlterConfigs => respond!(configs::replace),
             Api::IncrementalAlterConfigs => respond!(configs::change),
+            Api::JoinGroup => respond!(|handler, request| no_groups::join(handler, request)),
+            Api::SyncGroup => respond!(|handler, request| no_groups::sync(handler, request)),
+            Api::Heartbeat => respond!(|handler, request| no_groups::heartbeat(handler, request)),
+            Api::LeaveGroup => respond!(|handler, request| no_groups::leave(handler, request)),
+            Api::OffsetCommit => respond!(|handler, request| no_groups::commit(handler, request)),
+            Api::OffsetFetch => respond!(|handler, request| no_groups::committed(handler, request)),
         };
         responses.push(ready(response)).await;
         Ok(())

@@ -5,10 +5,11 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::produce::no_transactions;
 use crate::servers::shown_cluster_id;
+use seedlog_api::ApiError;
 use seedlog_auth::Action;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
-    FindCoordinatorRequest, FindCoordinatorResponse, MetadataRequest, MetadataResponse, PartitionMetadata,
+    Broker, FindCoordinatorRequest, FindCoordinatorResponse, MetadataRequest, MetadataResponse, PartitionMetadata,
     SaslHandshakeRequest, SaslHandshakeResponse, TopicMetadata,
 };
 use std::collections::BTreeSet;
@@ -71,13 +72,17 @@ async fn partitions(
     Ok(found?.partitions())
 }
 
-/// Consumer groups do not exist yet. A reader that chooses its partitions and offsets works without a coordinator.
+/// The leader is the coordinator of all groups.
 pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
-    let no_groups = "seedlog has no consumer groups yet: assign the partitions and their offsets in the client";
-    let (error, error_message) = handler.report(Some(match request.key_type {
-        0 => KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, no_groups),
-        _ => no_transactions(),
-    }));
+    let brokers = Brokers::for_caller(&handler.service, handler.service.open_status().is_ok());
+    let error = match brokers.listed.into_iter().find(|it| it.id == brokers.leader_id) {
+        _ if request.key_type != 0 => no_transactions(),
+        Some(Broker { id, host, port, .. }) => {
+            return FindCoordinatorResponse { node_id: id, host, port, ..FindCoordinatorResponse::default() };
+        }
+        None => KafkaError { code: ErrorCode::COORDINATOR_NOT_AVAILABLE, cause: ApiError::NoLeader },
+    };
+    let (error, error_message) = handler.report(Some(error));
     FindCoordinatorResponse { error, error_message, ..FindCoordinatorResponse::default() }
 }
 

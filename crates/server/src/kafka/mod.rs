@@ -9,6 +9,7 @@ mod fetch;
 mod frame;
 mod handler;
 mod metadata;
+mod no_groups;
 mod offsets;
 mod produce;
 mod responses;
