@@ -2,7 +2,7 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState};
+use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState, ProducerSequence};
 use seedlog_runtime::select;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
@@ -30,6 +30,11 @@ impl Partition {
     /// [`seedlog_log::Conditions::any_start`].
     pub fn is_untracked(&self, producer: u64) -> bool {
         self.node.applied().state.producers.is_untracked(producer, self.id)
+    }
+
+    /// The epoch and the next sequence of the producer with this id, in the applied state of this node.
+    pub fn position_of(&self, producer: u64) -> Option<ProducerSequence> {
+        self.node.applied().state.producers.position(producer, self.id)
     }
 
     /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.

@@ -60,6 +60,11 @@ impl Handler {
         Ok(self.confirmation.get_or_init(|| confirmation).clone()?)
     }
 
+    /// The next [`Handler::confirm`] asks the leader again.
+    pub fn forget_confirmation(&mut self) {
+        self.confirmation.take();
+    }
+
     /// Opens a topic for `action`, or to describe it. Here the empty name does not mean `default`.
     pub fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
         check_topic_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, bad))?;

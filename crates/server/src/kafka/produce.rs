@@ -22,7 +22,7 @@ use seedlog_kafka::messages::{
 };
 use seedlog_kafka::{ELEMENTS_MAX, ErrorCode};
 use seedlog_log::{Append, Conditions};
-use seedlog_raft::Pending;
+use seedlog_raft::{Partition, Pending};
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
 use seedlog_runtime::memory::Reservation;
@@ -34,8 +34,34 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The first version of Produce with record batches.
 const BATCHES_FROM_VERSION: i16 = 3;
 
-/// A task waits for each batch, because a batch keeps its share of the node's memory until its outcome is read.
-type Proposed = Result<Task<Result<ProducedPartition, KafkaError>>, KafkaError>;
+type Proposed = Result<Proposal, KafkaError>;
+
+struct Proposal {
+    /// A task waits for each batch, because a batch keeps its share of the node's memory until its outcome is read.
+    outcome: Task<Result<ProducedPartition, KafkaError>>,
+    partition: Partition,
+    producer: Option<ProducerSequence>,
+}
+
+impl Proposal {
+    /// The caller has the outcomes of all earlier batches of the connection.
+    ///
+    /// While the leader changes, a batch can overtake an earlier one that is then appended. librdkafka stops if the
+    /// batch after a success is out of order. So the client learns of a gap only if the gap is still the same.
+    async fn finish(self, handler: &Handler) -> Result<ProducedPartition, KafkaError> {
+        let outcome = self.outcome.await;
+        if let (Err(KafkaError { cause: ApiError::SequenceGap { expected, .. }, .. }), Some(sent)) =
+            (&outcome, self.producer)
+        {
+            handler.confirm().await?;
+            let now = self.partition.position_of(sent.id).filter(|now| now.epoch == sent.epoch);
+            if now.is_some_and(|now| u64::from(now.sequence) != *expected) {
+                return Err(ApiError::NotReady { what: "the batch has overtaken an earlier one".into() }.into());
+            }
+        }
+        outcome
+    }
+}
 
 /// The Produce requests of one connection.
 #[derive(Clone, Default)]
@@ -95,26 +121,28 @@ impl Writes {
             self.closing.set();
             return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() }.into());
         }
-        let count = batch.count();
+        let (count, producer, partition) = (batch.count(), batch.producer(), target.partition.clone());
         let append = Append { partition: 0, conditions: Conditions { any_start, ..Conditions::default() }, batch };
         let bytes = service.traffic().requested(&append);
         let pending = target.partition.propose_for(service.trace(), append).await;
         let pending = pending.map_err(|error| service.produce_error(error, name))?;
-        Ok(Task::spawn(outcome(service.clone(), name.to_owned(), target, pending, count, bytes).boxed()))
+        let outcome = Task::spawn(outcome(service.clone(), name.to_owned(), target, pending, count, bytes).boxed());
+        Ok(Proposal { outcome, partition, producer })
     }
 
     /// Without a `correlation_id`, the client expects no response.
     async fn respond(
         self,
-        handler: Handler,
+        mut handler: Handler,
         proposed: Vec<ByTopic<(i32, Proposed)>>,
         correlation_id: Option<i32>,
     ) -> Response {
         let (mut response, mut has_failed) = (ProduceResponse::default(), false);
+        handler.forget_confirmation();
         for topic in proposed {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (partition, proposed) in topic.partitions {
-                let produced = async { proposed?.await }.await.unwrap_or_else(|error| {
+                let produced = async { proposed?.finish(&handler).await }.await.unwrap_or_else(|error| {
                     has_failed = true;
                     let (error, error_message) = handler.report(Some(error));
                     ProducedPartition { error, error_message, ..Default::default() }
