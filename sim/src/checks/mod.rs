@@ -25,7 +25,7 @@ use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 20] = [
+pub const ALL: [(&str, Check); 21] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -43,6 +43,7 @@ pub const ALL: [(&str, Check); 20] = [
     ("liveness", noticed),
     ("readiness", noticed),
     ("feature level", noticed),
+    ("kafka", noticed),
     ("mirror", noticed),
     ("backup", noticed),
     ("situation", noticed),

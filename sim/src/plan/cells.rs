@@ -10,7 +10,12 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 46] = [
+const RARE: [&str; 51] = [
+    "kafka_batch_acked",
+    "kafka_batch_repeated",
+    "kafka_sequence_wrapped",
+    "kafka_record_fetched",
+    "kafka_offset_by_time",
     "purge_with_several_topics",
     "topic_deleted",
     "refused_by_a_deleted_topic",

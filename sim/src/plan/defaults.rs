@@ -65,6 +65,8 @@ impl Default for Workload {
             callers: 0,
             resumers: 0,
             cluster_consumers: 0,
+            kafka_producers: 0,
+            kafka_readers: 0,
         }
     }
 }
@@ -143,6 +145,8 @@ mod tests {
             callers = 0
             resumers = 0
             cluster_consumers = 0
+            kafka_producers = 0
+            kafka_readers = 0
             ",
         );
         assert_eq!(least, all.unwrap());

@@ -119,6 +119,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         calls_late_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=1_000) },
         calls_doubled_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=200) },
     };
+    let has_kafka = keyed(seed, &["plan".into(), "workload".into(), "kafka".into()]).random_bool(0.5);
     let mut backups = keyed(seed, &["plan".into(), "workload".into(), "backups".into()]);
     let mut rng = keyed(seed, &["plan".into(), "workload".into()]);
     let mut workload = Workload {
@@ -145,6 +146,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         resumers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "resumers".into()]).random_bool(0.3)),
         callers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "callers".into()]).random_bool(0.3)),
         cluster_consumers,
+        kafka_producers: has_kafka.into(),
+        kafka_readers: has_kafka.into(),
     };
     if has_large_batches {
         (workload.record_bytes_max, workload.batch_records_max) = (4 << 10, 8);

@@ -77,6 +77,8 @@ impl Plan {
             retention_ms_mean: 0,
             cluster_producers: 0,
             cluster_consumers: 0,
+            kafka_producers: 0,
+            kafka_readers: 0,
             ..destination.workload
         };
         destination.topics = Topics::default();

@@ -166,4 +166,8 @@ pub struct Workload {
     pub resumers: u32,
     /// Clients that find a server by themselves and follow the tail.
     pub cluster_consumers: u32,
+    /// Idempotent producers that speak Kafka's protocol.
+    pub kafka_producers: u32,
+    /// Readers that speak Kafka's protocol.
+    pub kafka_readers: u32,
 }

@@ -25,8 +25,11 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 5] = ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "ListTopics"];
-const CHANGING: [&str; 11] = [
+const READING: [&str; 7] =
+    ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "ListTopics", "KafkaFetch", "KafkaMetadata"];
+const CHANGING: [&str; 13] = [
+    "KafkaProduce",
+    "KafkaDeleteRecords",
     "Produce",
     "ProduceStream",
     "RegisterProducer",
@@ -116,6 +119,9 @@ fn is_unreached(status: &Status) -> bool {
 
 /// `own` is the topic whose name the caller may learn.
 async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<(), Status> {
+    if call.starts_with("Kafka") {
+        return super::kafka::intruder::try_to(call, topic, at).await;
+    }
     let channel = channel(at).expect("an address");
     let (mut log, mut admin) = (LogClient::new(channel.clone()), AdminClient::new(channel.clone()));
     let (topic, partition) = (topic.to_owned(), Some(0));

@@ -14,6 +14,7 @@ mod exactly_once;
 mod fencer;
 #[cfg(madsim)]
 mod intruder;
+mod kafka;
 mod late;
 #[cfg(madsim)]
 mod local;
@@ -95,6 +96,8 @@ pub struct Clients {
     late_tails: Vec<NodeHandle>,
     slow_tails: Vec<NodeHandle>,
     refused_writers: Vec<NodeHandle>,
+    kafka_producers: Vec<NodeHandle>,
+    kafka_readers: Vec<NodeHandle>,
     admin: NodeHandle,
     by_name: NodeHandle,
     copier: NodeHandle,
@@ -158,6 +161,8 @@ const CLUSTER_CONSUMERS: u32 = 600;
 const LATE: u32 = 800;
 const SLOW_TAILS: u32 = 820;
 const REFUSED_WRITERS: u32 = 830;
+const KAFKA_PRODUCERS: u32 = 640;
+const KAFKA_READERS: u32 = 660;
 pub const MIRROR: u32 = 700;
 const BACKUP: u32 = 850;
 const ADMIN: u32 = 900;
@@ -204,6 +209,8 @@ impl Clients {
             late_tails: nodes("late-tail", LATE, workload.late_tails),
             slow_tails: nodes("slow-tail", SLOW_TAILS, workload.slow_tails),
             refused_writers: nodes("refused-writer", REFUSED_WRITERS, workload.refused_writers),
+            kafka_producers: nodes("kafka-producer", KAFKA_PRODUCERS, workload.kafka_producers),
+            kafka_readers: nodes("kafka-reader", KAFKA_READERS, workload.kafka_readers),
             admin: node("admin", ADMIN),
             by_name: node("by-name", BY_NAME),
             copier: node("copier", COPIER),
@@ -226,6 +233,8 @@ impl Clients {
             &self.resumers,
             &self.slow_tails,
             &self.refused_writers,
+            &self.kafka_producers,
+            &self.kafka_readers,
         ]);
         let all = all
             .chain([&self.late_tails])
@@ -285,6 +294,17 @@ impl Clients {
                 0 => node.spawn(spread(client).read(cluster::follow)),
                 _ => node.spawn(spread(client).read(|maker| cluster::follow_topic(maker, |_| {}))),
             });
+        }
+        let lasting = |post: topics::Post| {
+            let stays = |(topic, _): &(&str, u32)| !plan.deletes(topic);
+            let partition = Some(post.partition).filter(stays).unwrap_or((Place::DEFAULT.topic, 0));
+            topics::Post { partition, ..post }
+        };
+        for (client, node) in (KAFKA_PRODUCERS..).zip(&self.kafka_producers) {
+            writing.push(node.spawn(lasting(spread(client)).write(kafka::producer::produce)));
+        }
+        for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
+            reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::follow)));
         }
         for (topic, partitions) in plan.topics() {
             writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));

@@ -1,0 +1,42 @@
+//! The requests of `workload/intruder.rs` in Kafka's protocol.
+
+use super::*;
+use seedlog_client::kafka::messages::{
+    DeleteRecordsRequest, FetchPartition, FetchRequest, MetadataRequest, ProducePartition, ProduceRequest, TrimPoint,
+};
+use seedlog_records::Batch;
+use tonic::Status;
+
+/// Succeeds if the node at `at` did the call, or told anything about the topic. The errors are those of gRPC.
+pub async fn try_to(call: &str, topic: &str, at: &str) -> Result<(), Status> {
+    let name = if topic.is_empty() { Place::DEFAULT.topic } else { topic };
+    match request(call, name.to_owned(), at).await.map_err(|error| Status::unavailable(error.to_string()))? {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED => Err(Status::permission_denied("")),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER => Err(Status::unavailable("")),
+        _ => Ok(()),
+    }
+}
+
+async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
+    let mut connection = Connection::open(&Dialer::default(), at).await?;
+    Ok(match call {
+        "KafkaProduce" => {
+            let partitions =
+                vec![ProducePartition { partition: 0, batch: Batch::from_iter(["stolen"]).bytes().clone() }];
+            let request = ProduceRequest { topics: vec![ByTopic { name, partitions }], ..Default::default() };
+            connection.call(&request).await?.topics[0].partitions[0].error
+        }
+        "KafkaFetch" => {
+            let topics = vec![ByTopic { name, partitions: vec![FetchPartition::default()] }];
+            connection.call(&FetchRequest { topics, ..Default::default() }).await?.topics[0].partitions[0].error
+        }
+        "KafkaDeleteRecords" => {
+            let topics = vec![ByTopic { name, partitions: vec![TrimPoint { partition: 0, offset: 1 }] }];
+            connection.call(&DeleteRecordsRequest { topics, timeout_ms: 0 }).await?.topics[0].partitions[0].error
+        }
+        "KafkaMetadata" => {
+            connection.call(&MetadataRequest { topics: Some(vec![name]), ..Default::default() }).await?.topics[0].error
+        }
+        other => unreachable!("no call {other}"),
+    })
+}

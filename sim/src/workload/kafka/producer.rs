@@ -1,0 +1,177 @@
+//! An idempotent producer with five requests in flight. A request has one batch for each of some partitions. The
+//! producer sends a batch again until it gets a final answer. Each record must be in the log at most once, in order.
+
+use super::*;
+use seedlog_client::kafka::messages::{InitProducerIdRequest, ProducePartition, ProduceRequest, ProducedPartition};
+use seedlog_client::{IN_FLIGHT_MAX as WINDOW_MAX, Produced, ProducerSequence};
+use seedlog_records::Batch;
+
+/// A batch that the producer has not finished with.
+struct Open {
+    call: CallId,
+    batch: Batch,
+    /// Whether a try may have appended the batch.
+    maybe: bool,
+}
+
+/// The state of one producer id and epoch.
+struct Epoch {
+    /// Counts the ids and epochs of this client.
+    life: u64,
+    /// By partition: the position of the next new batch, and the open batches.
+    next: Vec<ProducerSequence>,
+    open: Vec<Vec<Open>>,
+    /// The number of records so far, in all partitions.
+    made: u64,
+}
+
+pub async fn produce(mut maker: Maker) {
+    let (mut session, mut life, mut last) = (Session::new(&maker), 0, None);
+    while !maker.is_over() {
+        maker.back_off().await;
+        let Some(start) = start(&mut maker, &mut session, last).await else { continue };
+        (life, last) = (life + 1, Some(start));
+        let open = (0..maker.partitions()).map(|_| Vec::new()).collect();
+        let mut epoch = Epoch { life, next: vec![start; maker.partitions() as usize], open, made: 0 };
+        while !maker.is_over() && epoch.exchange(&mut maker, &mut session).await {}
+        for open in epoch.open.iter().flatten().filter(|open| !open.maybe) {
+            maker.world.lock().history[open.call].outcome = Outcome::Refused;
+        }
+        if maker.world.lock().forgets_producers {
+            // Each new id makes the log forget another producer, which must get some time to write.
+            madsim::time::sleep(pause(400, &mut maker.rng)).await;
+        }
+    }
+}
+
+/// The position of the first batch: in the next epoch, with a new id, or with an id that the log has forgotten long ago.
+async fn start(maker: &mut Maker, session: &mut Session, last: Option<ProducerSequence>) -> Option<ProducerSequence> {
+    // A log that forgets a producer also forgets its epoch.
+    let keeps_epochs = !maker.world.lock().forgets_producers;
+    match (maker.rng.random_range(0..3), last) {
+        (0, Some(last)) if keeps_epochs => Some(ProducerSequence { epoch: last.epoch + 1, sequence: 0, ..last }),
+        (1, _) => {
+            let sequence = ProducerSequence::SEQUENCE_MAX - maker.rng.random_range(0..8);
+            Some(ProducerSequence { id: maker.rng.random_range(1..1 << 63), epoch: 0, sequence })
+        }
+        _ => {
+            let response = session.call(InitProducerIdRequest::default()).await?;
+            if response.error != ErrorCode::NONE {
+                expect_retriable(maker, "InitProducerId", response.error);
+                session.move_on();
+                return None;
+            }
+            Some(ProducerSequence { id: response.producer_id.cast_unsigned(), epoch: 0, sequence: 0 })
+        }
+    }
+}
+
+impl Epoch {
+    /// Adds batches, and sends all open ones. Returns false if the producer gives up this epoch.
+    async fn exchange(&mut self, maker: &mut Maker, session: &mut Session) -> bool {
+        let added = self.add(maker);
+        let responses = session.exchange(&self.requests(maker.place)).await;
+        // Kafka's clients go on at any sequence after the log has forgotten them, so a repeat may be appended twice.
+        let may_repeat = !maker.world.lock().forgets_producers;
+        // The client sometimes acts as if the responses were lost.
+        let keeps_acked = may_repeat && maker.rng.random_bool(0.05);
+        let mut goes_on = maker.rng.random_bool(0.95);
+        for (number, open) in (0..).zip(&mut self.open) {
+            let mut answers = responses.iter().map(|response| {
+                response.topics.iter().flat_map(|topic| &topic.partitions).find(|it| it.partition == number)
+            });
+            let (mut acked, mut is_first) = (0, true);
+            for open in open.iter_mut() {
+                let error = open.settle(maker, answers.next().flatten(), is_first);
+                goes_on &= error != ErrorCode::POLICY_VIOLATION;
+                is_first &= error == ErrorCode::NONE;
+                acked += usize::from(is_first);
+            }
+            open.drain(..if keeps_acked { 0 } else { acked });
+            goes_on &= may_repeat || open.iter().all(|open| !open.maybe);
+        }
+        if self.open.iter().any(|open| !open.is_empty()) {
+            if maker.rng.random_bool(0.7) {
+                session.move_on();
+            }
+            maker.back_off().await;
+        }
+        for _ in 0..added {
+            if !maker.is_over() {
+                maker.pause().await;
+            }
+        }
+        goes_on
+    }
+
+    /// Makes new batches, and returns their number.
+    fn add(&mut self, maker: &mut Maker) -> usize {
+        let mut added = 0;
+        for _ in 0..[1, 2, WINDOW_MAX, 2 * WINDOW_MAX][maker.rng.random_range(0..4)] {
+            let partition = maker.move_on() as usize;
+            if self.open[partition].len() == WINDOW_MAX {
+                continue;
+            }
+            let (life, sequence) = (self.life, Some(self.made));
+            let (call, records) = maker.call(Produce { sequence, life, in_order: Some(life), ..Produce::default() });
+            // The timestamps of producers have no order.
+            let now_ms = now_ns() / 1_000_000 + maker.rng.random_range(0..1_000);
+            let codec = Compression::ALL[life as usize % Compression::ALL.len()];
+            let batch = seedlog_api::encode(&records, now_ms, codec).expect("no record is a tombstone");
+            let next = &mut self.next[partition];
+            let position = std::mem::replace(next, next.after(batch.count()));
+            self.made += u64::from(batch.count());
+            self.open[partition].push(Open { call, batch: batch.with_producer(Some(position)), maybe: false });
+            added += 1;
+        }
+        added
+    }
+
+    /// The first request has the first open batch of each partition, and so on.
+    fn requests(&self, place: Place) -> Vec<ProduceRequest> {
+        let request = |nth: usize| {
+            let partitions = (0..).zip(&self.open).filter_map(|(partition, open)| {
+                Some(ProducePartition { partition, batch: open.get(nth)?.batch.bytes().clone() })
+            });
+            ProduceRequest { topics: by_topic(place, partitions.collect()), ..ProduceRequest::default() }
+        };
+        (0..self.open.iter().map(Vec::len).max().unwrap_or(0)).map(request).collect()
+    }
+}
+
+impl Open {
+    /// Notes the answer, and returns its code. `is_first` says that all earlier batches of the partition are acknowledged.
+    fn settle(&mut self, maker: &Maker, answer: Option<&ProducedPartition>, is_first: bool) -> ErrorCode {
+        let (Maker { world, client, .. }, call) = (maker, self.call);
+        let (error, first_offset) = answer.map_or((ErrorCode::REQUEST_TIMED_OUT, -1), |it| (it.error, it.base_offset));
+        match error {
+            ErrorCode::NONE => {
+                let Place { topic_id, partition, .. } = call.place;
+                let (first_offset, count) = (first_offset.cast_unsigned(), self.batch.count());
+                let is_repeated = matches!(world.lock().history[call].outcome, Outcome::Acked { .. });
+                world.fired(if is_repeated { "kafka_batch_repeated" } else { "kafka_batch_acked" });
+                if self.batch.producer().is_some_and(|it| it.after(count).sequence < it.sequence) {
+                    world.fired("kafka_sequence_wrapped");
+                }
+                answered(
+                    world,
+                    *client,
+                    call,
+                    &Ok(Produced { first_offset, count, partition, topic_id, repeated: false }),
+                );
+            }
+            // librdkafka stops, and Java's client sends the records again in a new epoch.
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if is_first => {
+                let what = format!("call {call} of client {client} got {error:?}, and no earlier batch is open");
+                world.complain("exactly once", what);
+            }
+            // A fence gives the second code.
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::POLICY_VIOLATION => {
+                world.event(format!("producer {client} call {call}: {error:?}"));
+            }
+            error => expect_retriable(maker, &format!("call {call}"), error),
+        }
+        self.maybe |= matches!(error, ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT);
+        error
+    }
+}
