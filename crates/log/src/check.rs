@@ -26,6 +26,7 @@ pub(crate) struct LogFiles {
 pub(crate) struct SegmentFiles {
     pub store: StoreStart,
     has_state: bool,
+    pub is_marked_closed: bool,
     /// The content of the state file, once it was read. A log can have too many of these files to read them all.
     state: OnceCell<Result<Option<Checkpoint>, OpenError>>,
 }
@@ -88,7 +89,8 @@ impl LogFiles {
             }
             let store = read_store_start(disk, &path(dir, index, "store"), index)?;
             let has_state = extensions.iter().any(|extension| extension == "state");
-            segments.push(SegmentFiles { store, has_state, state: OnceCell::new() });
+            let is_marked_closed = extensions.iter().any(|extension| extension == "closed");
+            segments.push(SegmentFiles { store, has_state, is_marked_closed, state: OnceCell::new() });
         }
         match (segments.first(), &start) {
             (Some(first), _) if first.first_index() == first_index => {}
@@ -98,6 +100,10 @@ impl LogFiles {
                 let path = path(dir, first_index, "store");
                 return Err(OpenError::DamagedFile { path, what: "the first store of the log is missing" });
             }
+        }
+        if let Some(last) = segments.last().filter(|last| last.is_marked_closed) {
+            let path = path(dir, last.first_index(), "store");
+            return Err(OpenError::DamagedFile { path, what: "the segment after it is missing, with all its files" });
         }
         // The feature level of a log never falls, so the newest state has the highest one.
         if let Some(error) = segments.last_mut().and_then(|newest| newest.is_too_new(disk, dir)) {

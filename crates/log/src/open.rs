@@ -9,7 +9,7 @@ use crate::error::OpenError;
 use crate::purge::{Start, start_after};
 use crate::reader::Reader;
 use crate::repair::damaged_from;
-use crate::segment::files::{Segment, write_state};
+use crate::segment::files::{Segment, mark_closed, write_state};
 use crate::segment::name::path;
 use crate::segment::scan::Scan;
 use crate::segments::{SegmentInfo, Segments, Table};
@@ -98,6 +98,9 @@ impl CheckedLog {
         let tail = last_checked.scanned.as_ref().expect("the last segment is always scanned");
         rewrite_last_batch(&active, &self.tail_bytes, tail)
             .map_err(io_at("rewrite the last batch of", &active.store_path))?;
+        for closed in files.segments.iter().rev().skip(1).filter(|closed| !closed.is_marked_closed) {
+            mark_closed(&*disk, dir, closed.first_index()).map_err(io_at("close a segment in", dir))?;
+        }
         disk.sync_dir(dir).map_err(io_at("sync", dir))?;
 
         let (segments, committed) = (&self.segments, self.committed);

@@ -117,7 +117,7 @@ impl Writer {
                 return Ok(writer.purged(Vec::new()));
             }
             let files_of = |segment: &SegmentInfo| {
-                ["state", "index", "store"].map(|of| path(&writer.dir, segment.first_index, of))
+                ["closed", "state", "index", "store"].map(|of| path(&writer.dir, segment.first_index, of))
             };
             let files: Vec<_> = table.segments[..freed].iter().flat_map(files_of).collect();
             let start = Start { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };

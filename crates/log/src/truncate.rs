@@ -1,7 +1,7 @@
 //! Removes uncommitted entries from the end of the log.
 
 use crate::error::WriteError;
-use crate::segment::files::Segment;
+use crate::segment::files::{Segment, unmark_closed};
 use crate::segment::name::path;
 use crate::writer::{Writer, io_at};
 use std::sync::Arc;
@@ -48,6 +48,10 @@ impl Writer {
             open.publish(entries);
         }
         segments.change(|table| table.continue_with(last, info, &active));
+        if !is_active {
+            let closed = table.segments[last..].iter().map(|segment| segment.first_index);
+            unmark_closed(&*self.disk, &self.dir, closed).map_err(io_at("reopen", &store))?;
+        }
         // Remove the newest segment first, and make each step durable, so that a crash leaves no gap. Remove the state
         // before the store, because a state without a store means that a store was lost.
         for segment in table.segments[last + 1..].iter().rev() {

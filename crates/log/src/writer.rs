@@ -6,7 +6,7 @@
 use crate::config::Config;
 use crate::error::WriteError;
 use crate::segment::encode::{self, Place};
-use crate::segment::files::Segment;
+use crate::segment::files::{Segment, mark_closed};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, padded};
 use crate::segments::Segments;
 use crate::state::checkpoint::Checkpoint;
@@ -153,6 +153,7 @@ impl Writer {
         old.index.flush().map_err(io_at("flush the index of", &old.store_path))?;
         let segment = Segment::create(&*self.disk, &self.dir, &self.fold, &self.config, rows)
             .map_err(io_at("create a segment in", &self.dir))?;
+        mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
         let active = Arc::new(segment);
         self.segments.begin(&active, &self.fold, self.end);
         self.activate_empty(active);

@@ -185,7 +185,7 @@ fn damage(disk: &SimDisk, store: &Path, what: Damage, rng: &mut ChaCha12Rng) -> 
             disk.tamper(store, bytes)
         }
         Damage::Lost => {
-            for extension in ["store", "state", "index"] {
+            for extension in ["store", "state", "index", "closed"] {
                 disk.lose(&store.with_extension(extension));
             }
             true

@@ -146,7 +146,7 @@ fn files(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 fn is_of_the_log(path: &Path) -> bool {
-    ["state", "index", "store"].iter().any(|extension| path.extension().is_some_and(|it| it == *extension))
+    ["state", "index", "store", "closed"].iter().any(|extension| path.extension().is_some_and(|it| it == *extension))
         && is_store(&path.with_extension("store"), Path::new(GROUP_DIR))
 }
 

@@ -173,7 +173,11 @@ impl SegmentRepair<'_> {
 
 /// Removes the entry at `index` and all later ones. Removes whole segments first, the newest one first.
 fn cut_end(disk: &dyn Disk, dir: &Path, survey: &mut DamageSurvey, index: u64) -> Result<(), OpenError> {
-    while survey.segments.len() > 1 && survey.segments.last().is_some_and(|segment| segment.first_index >= index) {
+    let kept = survey.segments.partition_point(|segment| segment.first_index < index).max(1);
+    let closed = survey.segments[kept - 1..].iter().map(|segment| segment.first_index);
+    let io = |error| OpenError::Io { what: "reopen a segment in", path: dir.to_owned(), error };
+    files::unmark_closed(disk, dir, closed).map_err(io)?;
+    while survey.segments.len() > kept {
         let segment = survey.segments.pop().expect("there is more than one");
         for extension in ["state", "index", "store"] {
             let file = path(dir, segment.first_index, extension);

@@ -155,9 +155,10 @@ impl DamageSurvey {
         let synced_to = newest.salvaged.newest_batch.unwrap_or(newest.first_index);
         let settled_to = synced_to.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
         let end = newest.salvaged.sound_end(settled_to);
+        let is_closed = names.iter().any(|name| parse_name(name) == Some((newest.first_index, "closed")));
+        let end_lost = is_closed || newest.header.is_none() && !newest.header_unreadable;
         // An unreadable part may contain another batch.
-        let end_unknown = newest.header.is_none() || newest.salvaged.unreadable;
-        let end_lost = newest.header.is_none() && !newest.header_unreadable;
+        let end_unknown = end_lost || newest.header.is_none() || newest.salvaged.unreadable;
         Ok(DamageSurvey { committed, end, end_unknown, end_lost, segments })
     }
 
@@ -174,7 +175,7 @@ impl DamageSurvey {
         let missing = self.missing();
         let damaged = self.segments.iter().any(|segment| segment.state_damaged || !segment.is_sound());
         DamageReport {
-            damaged: damaged || !missing.is_empty(),
+            damaged: damaged || self.end_lost || !missing.is_empty(),
             missing,
             committed: self.committed,
             end: self.end,

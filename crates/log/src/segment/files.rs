@@ -101,6 +101,20 @@ pub(crate) fn write_state(disk: &dyn Disk, dir: &Path, state: &Checkpoint) -> io
     atomic_file::replace(disk, &path(dir, state.next_index(), "state"), STATE_MAGIC, &state.encode())
 }
 
+/// Creates the empty file `.closed`, which says that a later segment exists. So a start notices if all files of the
+/// newest segment are gone. The file needs no sync: if a power loss removes it, the next start creates it again.
+pub(crate) fn mark_closed(disk: &dyn Disk, dir: &Path, first_index: u64) -> io::Result<()> {
+    disk.open(&path(dir, first_index, "closed"), OpenMode::CreateNew).map(drop)
+}
+
+/// Removes the file `.closed` of these segments, durably. This must come before the removal of their successors.
+pub(crate) fn unmark_closed(disk: &dyn Disk, dir: &Path, first_indexes: impl Iterator<Item = u64>) -> io::Result<()> {
+    for first_index in first_indexes {
+        disk.remove_if_exists(&path(dir, first_index, "closed"))?;
+    }
+    disk.sync_dir(dir)
+}
+
 /// Reads the `.state` file of the segment that starts at `first_index`; `None` if the file does not exist.
 ///
 /// # Errors

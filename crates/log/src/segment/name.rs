@@ -1,4 +1,4 @@
-//! The names of a segment's files: `<index of the first entry, 20 digits>.<store, index or state>`.
+//! The names of a segment's files: `<index of the first entry, 20 digits>.<store, index, state or closed>`.
 
 use std::path::{Path, PathBuf};
 
@@ -10,5 +10,6 @@ pub(crate) fn path(dir: &Path, first_index: u64, extension: &str) -> PathBuf {
 pub(crate) fn parse_name(name: &str) -> Option<(u64, &str)> {
     let (stem, extension) = name.split_once('.')?;
     let digits = stem.len() == 20 && stem.bytes().all(|b| b.is_ascii_digit());
-    (digits && matches!(extension, "store" | "index" | "state")).then(|| Some((stem.parse().ok()?, extension)))?
+    let is_known = matches!(extension, "store" | "index" | "state" | "closed");
+    (digits && is_known).then(|| Some((stem.parse().ok()?, extension)))?
 }

@@ -242,6 +242,37 @@ fn a_lost_state_is_computed_again_also_where_nothing_else_is_checked_at_start() 
 }
 
 #[test]
+fn the_segment_before_proves_the_loss_of_the_newest_segments_with_all_their_files() {
+    for (lost, loses_power) in [(1, false), (1, true), (2, false)] {
+        let (disk, opened) = log_of(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"]);
+        drop(opened);
+        disk.crash_process();
+        let mut kept = stores(&disk);
+        if loses_power {
+            disk.remove(&kept[kept.len() - 2].with_extension("closed")).unwrap();
+            drop(reopen(&disk, &tiny()).unwrap());
+            disk.crash_process();
+        }
+        for store in kept.split_off(kept.len() - lost) {
+            for extension in ["store", "state", "index", "closed"] {
+                disk.remove_if_exists(&store.with_extension(extension)).unwrap();
+            }
+        }
+        let refused = reopen(&disk, &tiny()).err().expect("entries are lost").to_string();
+        let wanted = format!("{} is damaged: the segment after it is missing", kept.last().unwrap().display());
+        assert!(refused.contains(&wanted), "{refused}");
+        assert_eq!(verify(&disk, &dir()).unwrap().damaged_files.len(), 1);
+
+        // In a cluster, the node accepts the loss and gets the entries from its leader.
+        let report = seedlog_log::diagnose(&disk, &dir(), &tiny()).unwrap();
+        assert!(report.damaged && report.end_lost, "{report:?}");
+        let plan = seedlog_log::RepairPlan { end: Some(report.end), end_lost: true, ..Default::default() };
+        seedlog_log::repair(&disk, &dir(), &tiny(), &plan).unwrap();
+        assert_eq!(reopen(&disk, &tiny()).unwrap().recovered.last.unwrap().index + 1, report.end);
+    }
+}
+
+#[test]
 fn any_file_that_is_left_of_a_lost_segment_proves_the_loss() {
     // A node whose newest store and state were lost gave the offsets of acknowledged records to new ones.
     for left in ["state", "index"] {

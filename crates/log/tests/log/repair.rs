@@ -167,7 +167,7 @@ fn any_file_that_is_gone_comes_back_and_so_do_whole_segments() {
         for count in 1..=closed.len() - at {
             let disk = log();
             for store in &closed[at..at + count] {
-                for extension in ["state", "index", "store"] {
+                for extension in ["closed", "state", "index", "store"] {
                     remove(&disk, &store.with_extension(extension));
                 }
             }
