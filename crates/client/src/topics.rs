@@ -42,10 +42,10 @@ impl Client {
         present(self.administer(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
     }
 
-    /// Deletes the records of the partition before `first_offset`. Returns the new first offset, which is never past
-    /// the end of the partition.
+    /// Deletes the records of the partition before `first_offset`. Returns the new first offset.
     ///
     /// # Errors
+    /// [`Error::out_of_range`] returns the valid offsets if `first_offset` is past the end. Nothing is deleted then.
     /// If [`Error::outcome`] is unknown, the records may be deleted.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, Error> {
         let Target { topic, topic_id, partition } = self.target.clone();

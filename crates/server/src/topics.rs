@@ -76,9 +76,19 @@ impl Service {
     }
 
     /// # Errors
-    /// As [`Service::create_topic`].
+    /// As [`Service::create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
     pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        let opened = self.open(Action::Admin, &request.topic)?;
+        let target = opened.partition(request.topic_id, request.partition).await?;
+        // Such an offset is a mistake, for example that of another partition. It must not delete all records.
+        let asked = request.first_offset;
+        if asked > target.partition.range().1 {
+            opened.confirmed(Some(target.topic_id)).await?;
+            let (first, next) = target.partition.range();
+            if asked > next {
+                return Err(ApiError::OffsetOutOfRange { asked, first, next });
+            }
+        }
         let trimmed = target.partition.trim(request.first_offset).await;
         Ok(TrimResponse { first_offset: trimmed.map_err(|error| self.trim_error(error, &request.topic))? })
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::history::Limit;
 use crate::world::range;
-use seedlog_client::Retention;
+use seedlog_client::{ApiError, Error, Retention};
 use seedlog_runtime::rng::keyed;
 use std::future::Future;
 
@@ -19,7 +19,13 @@ pub async fn trims(plan: Plan, world: World) {
         let client = caller.fresh();
         let trim = |(place, first_offset)| {
             let client = bound(client.clone(), place);
-            let asked = async move { client.trim(first_offset).await.map_err(|error| error.to_string()) };
+            let asked = async move {
+                let mut trimmed = client.trim(first_offset).await;
+                if let Err(Error::Server(ApiError::OffsetOutOfRange { next, .. })) = trimmed {
+                    trimmed = client.trim(next).await;
+                }
+                trimmed.map_err(|error| error.to_string())
+            };
             noted(&world, place, first_offset, asked)
         };
         if join_all(trim_points(&world, &mut rng).into_iter().map(trim)).await.contains(&false) {

@@ -142,7 +142,11 @@ async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
     assert!(after.segments < before.segments && after.bytes < before.bytes, "{after:?}");
     let gone = facts(log.consume(ConsumeRequest { offset: 24, ..Default::default() }).await.unwrap_err());
     assert_eq!(gone, ApiError::OffsetOutOfRange { asked: 24, first: 25, next: 30 });
-    assert_eq!(admin.trim(trim(u64::MAX)).await.unwrap().into_inner().first_offset, 30);
+    for asked in [31, u64::MAX] {
+        let refused = facts(admin.trim(trim(asked)).await.unwrap_err());
+        assert_eq!(refused, ApiError::OffsetOutOfRange { asked, first: 25, next: 30 });
+    }
+    assert_eq!(admin.trim(trim(30)).await.unwrap().into_inner().first_offset, 30);
     agent.shutdown().await;
 }
 
