@@ -6,7 +6,8 @@ use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must};
 use crate::preloaded::compile;
 use crate::tls::raw::{PREFACE, frame};
-use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record, log_client::LogClient};
+use futures_util::{StreamExt as _, stream};
+use seedlog_api::v1::{ConsumeRequest, ProduceRequest, ProduceResponse, Record, log_client::LogClient};
 use std::io::Write as _;
 use std::net::TcpStream;
 use tokio::task::JoinSet;
@@ -82,6 +83,34 @@ async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
     let small = Small::start();
     let head = b"POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: 8000000\r\n\r\n";
     let _held = hold(&small.node.http, 1, &[&head[..], &[b' '; 20_000]].concat());
+    small.holds_after(16e6, "request_memory_bytes");
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
+    small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_grpc_call_with_a_whole_message_and_no_end_loses_its_memory_too() {
+    let small = Small::start();
+    let mut client = tonic::client::Grpc::new(seedlog_runtime::rpc::channel(&small.node.rpc).unwrap());
+    let record = Some(Record { value: vec![b'x'; 8_000_000].into(), ..Record::default() });
+    let endless = stream::iter([ProduceRequest { record, ..ProduceRequest::default() }]).chain(stream::pending());
+    let _held = tokio::spawn(async move {
+        client.ready().await.unwrap();
+        let (path, codec) = ("/log.v1.Log/Produce".parse().unwrap(), tonic_prost::ProstCodec::default());
+        client.client_streaming::<_, _, ProduceResponse, _>(tonic::Request::new(endless), path, codec).await
+    });
+    small.holds_after(16e6, "request_memory_bytes");
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
+    small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kafka_clients_that_stop_inside_a_batch_lose_their_memory_too() {
+    let small = Small::start();
+    // Produce of version 3 without a client id and a transaction, with one batch for partition 0 of `default`.
+    let head = b"\0\0\0\x03\0\0\0\0\xff\xff\xff\xff\0\x01\0\0\0\0\0\0\0\x01\0\x07default\0\0\0\x01\0\0\0\0";
+    let [request, batch] = [5_000_000, 4_000_000].map(u32::to_be_bytes);
+    let _held = hold(&small.node.rpc, 2, &[&request[..], head, &batch, &[0; 20_000]].concat());
     small.holds_after(16e6, "request_memory_bytes");
     assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
     small.holds_after(1.0, "memory_connections_total");

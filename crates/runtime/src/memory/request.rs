@@ -80,6 +80,9 @@ impl Body for Request {
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
             transport.read(data.map(Bytes::len), *is_behind, data.is_some());
             *is_behind = data.is_some();
+            if let Some(messages) = grpc.as_ref().filter(|_| data.is_none() && frame.is_ready()) {
+                messages.ended();
+            }
             match (&mut *grpc, data) {
                 (Some(messages), Some(data)) => messages.rest = data.clone(),
                 _ => return frame,
@@ -97,6 +100,11 @@ impl Body for Request {
 }
 
 impl Messages {
+    /// Notes the end of the request.
+    fn ended(&self) {
+        self.first.upgrade().iter().filter_map(|first| first.get()).for_each(|first| first.arrived());
+    }
+
     /// The next bytes for the decoder. `None` if more must arrive first.
     fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         if !self.framing.is_in_large() {
@@ -116,7 +124,10 @@ impl Messages {
         let part = self.rest.split_to(self.framing.advance(&self.rest));
         let mut buffered = 2 * part.len();
         if let Some(reservation) = self.reservation.as_ref().filter(|_| !self.framing.is_in_large()) {
-            reservation.arrived();
+            // The handler of a call with one request begins only at the end of the body, which the client may withhold.
+            if self.first.strong_count() == 0 {
+                reservation.arrived();
+            }
             buffered = self.framing.length();
         }
         self.buffer.set(self.buffer.bytes().max(buffered));
