@@ -306,6 +306,7 @@ mod tests {
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
             cluster_id: 7,
             joining: true,
+            founder: false,
             version: String::new(),
             level: FeatureLevel::FIRST.0,
             cluster_level: FeatureLevel::FIRST.0,

@@ -74,6 +74,14 @@ fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
     if answered.flatten().any(|id| *id != seen.me.node_id && seen.get(*id).is_none()) {
         return Formation::Wait("gossip about the nodes that answered".into());
     }
+    // Neither node can win by a rule, because the other one may have decided before it heard of this one.
+    if let Some(other) = seen.others.values().find(|known| known.is_alive() && known.member.founder) {
+        return Formation::Wait(format!(
+            "{} to begin the cluster, because its settings say so, too; if it also waits, start only one node with \
+             --bootstrap, or all with the same --bootstrap-expect",
+            other.member.name
+        ));
+    }
     if seen.is_alone() && now < listens_until(config, seen) {
         return Formation::Wait(format!("nodes of a cluster that know this node's address, for {LISTEN:?}"));
     }
@@ -126,6 +134,7 @@ mod tests {
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
             cluster_id,
             joining: true,
+            founder: false,
             version: String::new(),
             level: 1,
             cluster_level: 1,
@@ -202,6 +211,18 @@ mod tests {
         assert_eq!(asked(&config, &members), wanted);
         config.join.clear();
         assert_eq!(asked(&config, &members), "");
+    }
+
+    #[tokio::test]
+    async fn a_node_begins_no_cluster_while_another_one_may_begin_one() {
+        for (bootstrap, expect) in [(true, vec![]), (false, vec!["node-1".to_owned(), "node-2".to_owned()])] {
+            let (mut config, mut members) = seen(&[(2, 0)], &[]);
+            (config.bootstrap, config.bootstrap_expect) = (bootstrap, expect);
+            members.others.get_mut(&2).unwrap().member.founder = true;
+            assert!(waits(&config, &members, "node-2 to begin the cluster, because its settings say so, too"));
+            members.others.get_mut(&2).unwrap().member.cluster_id = 7;
+            assert_eq!(decide(&config, &members, members.started), Formation::Join(7));
+        }
     }
 
     #[tokio::test]

@@ -23,6 +23,8 @@ pub struct Member {
     pub cluster_id: u128,
     /// Whether the node asks to join its cluster. False once it has been a member, even if it was removed.
     pub joining: bool,
+    /// Whether the node's settings let it begin a cluster.
+    pub founder: bool,
     /// The version of the program, for diagnosis only.
     pub version: String,
     /// The newest feature level that the node supports.
@@ -83,6 +85,7 @@ pub mod tests {
             gossip_addr: format!("10.0.0.{node_id}:8401").parse().unwrap(),
             cluster_id: 0,
             joining: true,
+            founder: false,
             version: "0.1.0".into(),
             level: 1,
             cluster_level: 1,
@@ -98,6 +101,7 @@ pub mod tests {
             gossip_addr: "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap(),
             cluster_id: u128::MAX,
             joining: true,
+            founder: false,
             version: "v".repeat(VERSION_BYTES_MAX),
             level: u32::MAX,
             cluster_level: u32::MAX,

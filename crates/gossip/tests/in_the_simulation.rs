@@ -138,6 +138,7 @@ impl World {
             gossip_addr: address(ip).parse().unwrap(),
             cluster_id: 0,
             joining: true,
+            founder: false,
             version: "test".into(),
             level: 1,
             cluster_level: 1,

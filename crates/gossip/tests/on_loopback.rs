@@ -23,6 +23,7 @@ fn config(node_id: u64, gossip_addr: SocketAddr, join: &[String]) -> Config {
         gossip_addr,
         cluster_id: 0,
         joining: true,
+        founder: false,
         version: "test".into(),
         level: 1,
         cluster_level: 1,

@@ -25,6 +25,20 @@ fn a_second_node_with_one_name_is_refused_and_a_member_can_get_another_name() {
 }
 
 #[test]
+fn two_nodes_with_bootstrap_do_not_begin_two_clusters() {
+    let addrs = [(); 2].map(|()| format!("127.0.0.1:{}", free_ports().0 + 1));
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let nodes = [0, 1].map(|at| {
+        let mut agent = seedlog(&["agent", "--bootstrap", "--rpc-port=0", "--http-addr=none", "--data-dir"]);
+        agent.arg(dirs[at].path()).args(["--bind-addr", &addrs[at], "--start-join-addrs", &addrs[1 - at]]);
+        Process::start("founder", agent.arg(format!("--node-name=n{at}")))
+    });
+    for node in &nodes {
+        within(SOON, || node.log.read().contains("start only one node with --bootstrap").then_some(()));
+    }
+}
+
+#[test]
 fn a_command_refuses_the_servers_of_two_clusters() {
     let nodes = [(); 2].map(|()| Node::start_with(&[]));
     let both = format!("{},{}", nodes[0].rpc, nodes[1].rpc);
