@@ -21,7 +21,9 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use input::Input;
 use record::Template;
 use resume::Progress;
-use seedlog_client::{ApiError, Cluster, DEFAULT_TOPIC, Error, Outcome, ProducerOptions, TraceContext};
+use seedlog_client::{
+    ApiError, Cluster, DEFAULT_TOPIC, DescribeTopicResponse, Error, Outcome, ProducerOptions, TraceContext,
+};
 use send::{Sender, Sent, Unsettled, send};
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -113,6 +115,10 @@ pub struct Produce {
     #[arg(long, conflicts_with_all = ["messages", "whole", "continue_on_error"])]
     pub resume: bool,
 
+    /// Go on although FILE.seedlog was copied, for example from another machine. No other copy may be used again
+    #[arg(long, requires = "resume")]
+    pub accept_copy: bool,
+
     /// Append only if the first record gets this offset and the other records the next offsets
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub expect_offset: Option<u64>,
@@ -135,7 +141,7 @@ pub async fn run(args: Produce, format: Output) -> Result<ExitCode, Failure> {
 async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Result<ExitCode, Failure> {
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
     let (mut resumed, input) = if args.resume {
-        let (progress, input) = Progress::open(&args.file, record_flags(args), args.partition).await?;
+        let (progress, input) = Progress::open(args, record_flags(args)).await?;
         (Some(progress), input)
     } else {
         (None, if args.messages.is_empty() { open(&args.file)? } else { Input::none() })
@@ -178,7 +184,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
     }
     summary.print(format)?;
     if let Some(progress) = resumed {
-        progress.finish(summary.acked).await?;
+        progress.finish(&cluster, summary.acked).await?;
     }
     match why {
         None => match skipped.load(Ordering::Relaxed) {
@@ -253,7 +259,7 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
         let described = match (args.partition, args.expect_offset) {
             // A new topic would not have this partition or offset.
             (Some(1..), _) | (_, Some(1..)) => cluster.describe().await,
-            _ => cluster.describe_for_produce(None).await,
+            _ => describe_or_create(&cluster, &args.topic).await,
         };
         described.map_err(|error| Failure::call(&addr, error))
     };
@@ -280,6 +286,20 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
     let checks_size = has_several_partitions || args.resume || args.continue_on_error;
     let record_bytes_max = checks_size.then_some(described.record_bytes_max as usize);
     Ok(Found { cluster, options, record_bytes_max, has_several_partitions })
+}
+
+/// Says so if this creates the topic, because the name may be a typing mistake.
+async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTopicResponse, Error> {
+    let before = if name == DEFAULT_TOPIC { None } else { cluster.describe().await.err() };
+    let similar = match before {
+        Some(Error::Server(ApiError::UnknownTopic { similar, .. })) => similar,
+        Some(error) if error.is_passing() => return Err(error),
+        _ => return cluster.describe_for_produce(None).await,
+    };
+    let described = cluster.describe_for_produce(None).await?;
+    let hint = similar.map(|similar| format!("; did you mean {similar:?}?")).unwrap_or_default();
+    eprintln!("seedlog: created the topic {name:?}{hint}");
+    Ok(described)
 }
 
 /// Sends the input and counts the outcome of each record. Returns why the command stopped early, if it did, and

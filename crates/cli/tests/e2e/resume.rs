@@ -70,12 +70,52 @@ fn nothing_is_sent_with_other_flags_or_with_a_state_that_cannot_be_trusted_or_sa
     std::fs::create_dir(user.path("g.seedlog.new")).unwrap();
     user.fails("produce -t t --resume g", 1, "cannot write g.seedlog");
     user.write("f.seedlog", &outdated);
-    user.fails(RESUME, 1, "the state is an outdated copy");
+    user.fails(&format!("{RESUME} --accept-copy"), 1, "the state is an outdated copy");
     for damaged in ["", &outdated.replace("[2]", "[3]")] {
         user.write("f.seedlog", damaged);
         user.fails(RESUME, 1, "f.seedlog is damaged");
     }
     assert_eq!(user.must("consume -t t"), "a\nb\nc\n");
+}
+
+#[test]
+fn a_copy_of_the_state_is_refused_until_the_user_accepts_it() {
+    let (_node, user) = begun();
+    let (state, copy) = (user.path("f.seedlog"), user.path("g.seedlog"));
+    user.write("g", "a\nb\nc\n");
+    std::fs::hard_link(&state, &copy).unwrap();
+    user.fails("produce -t t --resume g", 1, "g.seedlog is a copy");
+    std::fs::remove_file(&copy).unwrap();
+    std::fs::copy(&state, &copy).unwrap();
+    user.fails("produce -t t --resume g", 1, "g.seedlog is a copy");
+    user.must("produce -t t --resume g --accept-copy");
+
+    std::fs::rename(&copy, &state).unwrap();
+    user.write("f", "a\nb\nc\nd\n");
+    user.must(RESUME);
+    assert_eq!(user.must("consume -t t"), user.read("f"));
+}
+
+#[test]
+fn a_data_directory_that_went_back_is_noticed_although_other_lines_have_filled_the_topic() {
+    let mut user = User::of("");
+    let (data, earlier) = (user.path("data"), user.path("earlier"));
+    let node = Node::start(&data);
+    user.addr.clone_from(&node.rpc);
+    user.must("topic create t");
+    node.kill();
+    assert!(std::process::Command::new("cp").arg("-a").args([&data, &earlier]).status().unwrap().success());
+    let node = Node::start(&data);
+    user.addr.clone_from(&node.rpc);
+    user.write("f", "a\nb\n");
+    user.must(RESUME);
+    node.kill();
+    let node = Node::start(&earlier);
+    user.addr.clone_from(&node.rpc);
+    for _ in 0..4 {
+        user.fails(RESUME, 1, "the topic has lost records");
+        user.must("produce -t t -m other");
+    }
 }
 
 #[test]
@@ -135,10 +175,13 @@ fn a_forgotten_producer_is_replaced_only_if_all_its_lines_were_acknowledged() {
         user.write("f", grown);
         user.must(RESUME);
     }
+    user.must("produce -t t -m other");
+    forget();
+    user.must(RESUME);
     send_in_vain(&user, "a\nb\nc\nd\ne\nf\n");
     forget();
     user.fails(RESUME, 1, "cannot tell which of the lines 5 to 6 it has");
-    assert_eq!(user.must("consume -t t"), "a\nb\nc\nd\n");
+    assert_eq!(user.must("consume -t t"), "a\nb\nc\nd\nother\n");
 }
 
 #[test]

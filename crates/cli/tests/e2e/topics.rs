@@ -103,6 +103,8 @@ fn a_mistake_is_named_and_creates_no_topic() {
         user.fails(line, code, wanted);
     }
     assert_eq!(user.json("topic list")["topics"], before);
+    let said = [(); 2].map(|()| text(&user.command("produce -t ordrs -m a").output().unwrap().stderr));
+    assert_eq!(said, ["seedlog: created the topic \"ordrs\"; did you mean \"orders\"?\n", ""]);
 }
 
 #[test]

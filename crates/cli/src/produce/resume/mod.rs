@@ -11,11 +11,12 @@ mod position;
 mod prefix;
 mod state;
 
+use super::Produce;
 use super::input::Input;
 use crate::failure::Failure;
 use crate::output::counted;
 use crc_fast::Digest;
-use position::Lost;
+use position::{Lost, Witness};
 use seedlog_client::{Cluster, DescribeTopicResponse, ProducerSequence, Record, Resume, partition_of_key};
 use seedlog_runtime::blocking;
 use state::{State, StateFile};
@@ -41,17 +42,17 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Locks the state of the file `input`, and opens this file. `flags` must be the same in each run.
+    /// Locks the state of the input file, and opens this file. `flags` must be the same in each run.
     ///
     /// # Errors
     /// If another run is under way, or if the flags or the sent lines have changed.
-    pub async fn open(input: &Path, flags: Vec<String>, partition: Option<u32>) -> Result<(Progress, Input), Failure> {
-        let input = input.to_owned();
+    pub async fn open(args: &Produce, flags: Vec<String>) -> Result<(Progress, Input), Failure> {
+        let (input, partition, accepts_copy) = (args.file.clone(), args.partition, args.accept_copy);
         blocking(move || {
             if input.as_os_str() == "-" || input.metadata().is_ok_and(|found| !found.is_file()) {
                 return Err(Failure::usage("--resume needs a regular file, because a later run reads it again"));
             }
-            let (file, state) = StateFile::open(&input)?;
+            let (file, state) = StateFile::open(&input, accepts_copy)?;
             let state = state.unwrap_or_else(|| State { flags: flags.clone(), ..State::default() });
             if state.flags != flags {
                 let (before, now) = (state.flags.join(" "), flags.join(" "));
@@ -140,12 +141,15 @@ impl Progress {
     ///
     /// # Errors
     /// If these are all sent lines, and the state cannot be written or the file no longer begins with them.
-    pub async fn finish(mut self, acked: u64) -> Result<(), Failure> {
-        if acked != self.state.sent_lines || acked == self.state.acked_lines {
+    pub async fn finish(mut self, cluster: &Cluster, acked: u64) -> Result<(), Failure> {
+        if acked != self.state.sent_lines {
             return Ok(());
         }
-        self.state.acked_lines = acked;
-        self.save().await?;
+        // Without an answer, the state stays as after a kill at this point, which the next run can handle.
+        if let Some(witness) = Witness::of(cluster, &self.state).await {
+            (self.state.acked_lines, self.state.witness) = (acked, Some(witness));
+            self.save().await?;
+        }
         blocking(move || open_unchanged(&self.input, &self.state).map(drop)).await
     }
 
@@ -160,7 +164,7 @@ impl Progress {
 
     async fn save(&self) -> Result<(), Failure> {
         let (file, state) = (self.file.clone(), self.state.clone());
-        blocking(move || file.lock().expect("no holder panics").save(&state)).await
+        blocking(move || file.lock().expect("no holder panics").save(state)).await
     }
 }
 

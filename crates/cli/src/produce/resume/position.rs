@@ -3,6 +3,7 @@
 use super::state::State;
 use crate::connect::own_of;
 use seedlog_client::{ApiError, Cluster, DescribeTopicResponse, Error};
+use serde::{Deserialize, Serialize};
 
 /// Why it is unknown where to go on.
 #[derive(Debug, thiserror::Error)]
@@ -20,10 +21,42 @@ pub enum Lost {
     Forgotten { first: u64, last: u64 },
     #[error("the log has other lines of this producer than the state names, so the state is an outdated copy")]
     Outdated,
-    #[error(
-        "the topic has lost records: {acked} lines were acknowledged, and its partitions end after {records} records"
-    )]
-    Shorter { acked: u64, records: u64 },
+    #[error("the topic has lost records: it no longer has the offset {offset} in partition {partition} as it was")]
+    WentBack { partition: u32, offset: u64 },
+}
+
+/// A record that was appended after the producer's registration. If the log has this record and does not know the
+/// producer, it has forgotten the producer. Otherwise its data directory went back to an earlier copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    partition: u32,
+    offset: u64,
+    append_time_ms: i64,
+}
+
+impl Witness {
+    /// The last record of a partition to which the producer has written. `None` also if the cluster does not answer.
+    pub async fn of(cluster: &Cluster, state: &State) -> Option<Witness> {
+        let partition = state.sent_records.iter().position(|records| *records > 0)?;
+        let end = *cluster.describe().await.ok()?.topic?.partitions.get(partition)?;
+        let offset = end.next_offset.checked_sub(1)?;
+        Some(Witness { partition: partition as u32, offset, append_time_ms: end.last_time_ms })
+    }
+
+    /// Checks that the topic has the record, or has trimmed its offset.
+    async fn check(self, cluster: &Cluster, described: &DescribeTopicResponse) -> Result<(), Lost> {
+        let Witness { partition, offset, append_time_ms } = self;
+        let is_there = match described.topic.as_ref().and_then(|topic| topic.partitions.get(partition as usize)) {
+            // This case needs no permission to read.
+            Some(now) if now.next_offset.checked_sub(1) == Some(offset) => now.last_time_ms == append_time_ms,
+            Some(now) if offset < now.first_offset => true,
+            Some(now) if offset < now.next_offset => {
+                cluster.partition(partition).consume(offset).await?.append_time_ms == append_time_ms
+            }
+            _ => false,
+        };
+        if is_there { Ok(()) } else { Err(Lost::WentBack { partition, offset }) }
+    }
 }
 
 /// Returns the topic, and for each partition of the state how many records the log has from the state's producer.
@@ -51,11 +84,8 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
             let described = cluster.describe().await?;
-            // A data directory that went back to an earlier copy does not know the producer either.
-            let ends = described.topic.iter().flat_map(|topic| &topic.partitions).map(|it| it.next_offset);
-            let records = ends.fold(0, u64::saturating_add);
-            if records < state.acked_lines {
-                return Err(Lost::Shorter { acked: state.acked_lines, records });
+            if let Some(witness) = state.witness {
+                witness.check(&cluster, &described).await?;
             }
             return Ok((described, register(&cluster, state).await?));
         }

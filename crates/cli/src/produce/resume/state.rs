@@ -1,11 +1,13 @@
 //! `FILE.seedlog`: what one run of `produce --resume` leaves for the next. All functions here block.
 
+use super::position::Witness;
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufReader, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,6 +28,11 @@ pub struct State {
     pub sent_checksum: u64,
     /// How many of these lines belong to this producer, in each partition that the topic had at the first run.
     pub sent_records: Vec<u32>,
+    /// Set by a run that ends with all sent lines in the log.
+    pub witness: Option<Witness>,
+    /// Identifies the file into which the state was saved. Two copies of a state could give the same sequences to
+    /// different lines, and the log would take the later line for a repeat.
+    pub saved_in: String,
 }
 
 /// The file of a [`State`]. Only one process at a time has it.
@@ -45,8 +52,8 @@ impl StateFile {
     /// Locks and reads the state of the file `input`, if there is one.
     ///
     /// # Errors
-    /// If another process has the state, or if it cannot be read or is damaged.
-    pub fn open(input: &Path) -> Result<(StateFile, Option<State>), Failure> {
+    /// If another process has the state, if it cannot be read or is damaged, or if it is a copy that is not accepted.
+    pub fn open(input: &Path, accepts_copy: bool) -> Result<(StateFile, Option<State>), Failure> {
         let path = path_of(input);
         let file = match lock(&path, &mut File::options()) {
             Ok(file) => file,
@@ -64,6 +71,15 @@ impl StateFile {
         if state.sent_records.is_empty() || state.earlier_lines.checked_add(records) != Some(state.sent_lines) {
             return Err(damaged("its counts do not agree".to_owned()));
         }
+        let found =
+            identity(&file).map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
+        if found != state.saved_in && !accepts_copy {
+            return Err(Failure::new(format!(
+                "{} is a copy or a hard link, and two copies in use can lose lines. If no other copy will be used \
+                 again, run the command once with --accept-copy",
+                path.display()
+            )));
+        }
         // The last run may have been killed between its rename and its sync.
         sync_name(&path).map_err(|error| Failure::new(format!("cannot sync {}: {error}", path.display())))?;
         Ok((StateFile { path, locked: Some(file) }, Some(state)))
@@ -73,11 +89,11 @@ impl StateFile {
     ///
     /// # Errors
     /// If the directory cannot be written, or another process has saved a first state meanwhile.
-    pub fn save(&mut self, state: &State) -> Result<(), Failure> {
+    pub fn save(&mut self, state: State) -> Result<(), Failure> {
         self.replace(state).map_err(|error| Failure::new(format!("cannot write {}: {error}", self.path.display())))
     }
 
-    fn replace(&mut self, state: &State) -> io::Result<()> {
+    fn replace(&mut self, mut state: State) -> io::Result<()> {
         // The new file is locked before it gets the name, so the name never belongs to an unlocked file.
         let temporary = self.path.with_added_extension("new");
         let mut new = lock(&temporary, File::options().create(true))?;
@@ -86,7 +102,8 @@ impl StateFile {
             return Err(in_use());
         }
         new.set_len(0)?;
-        new.write_all((serde_json::to_string(state)? + "\n").as_bytes())?;
+        state.saved_in = identity(&new)?;
+        new.write_all((serde_json::to_string(&state)? + "\n").as_bytes())?;
         new.sync_all()?;
         std::fs::rename(&temporary, &self.path)?;
         self.locked = Some(new);
@@ -103,6 +120,13 @@ fn lock(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
         Ok(()) | Err(TryLockError::WouldBlock) => Err(in_use()),
         Err(TryLockError::Error(error)) => Err(error),
     }
+}
+
+/// The inode, its number of names, and its time of creation if the file system has one. A rename changes none of them.
+fn identity(file: &File) -> io::Result<String> {
+    let file = file.metadata()?;
+    let created = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Ok(format!("{}/{}/{}", file.ino(), file.nlink(), created.as_nanos()))
 }
 
 fn has_name(file: &File, path: &Path) -> bool {
@@ -129,15 +153,17 @@ mod tests {
         let is_in_use = |failure: Failure| failure.to_string().ends_with("uses it");
         // A killed run has left this file.
         std::fs::write(dir.path().join("a.log.seedlog.new"), [b'x'; 5000]).unwrap();
-        let [mut first, mut second] = [(); 2].map(|()| StateFile::open(&input).unwrap().0);
+        let [mut first, mut second] = [(); 2].map(|()| StateFile::open(&input, false).unwrap().0);
         for producer_id in [1, 2] {
-            first.save(&state(producer_id)).unwrap();
-            assert!(is_in_use(second.save(&state(9)).unwrap_err()) && is_in_use(StateFile::open(&input).unwrap_err()));
+            first.save(state(producer_id)).unwrap();
+            assert!(
+                is_in_use(second.save(state(9)).unwrap_err()) && is_in_use(StateFile::open(&input, false).unwrap_err())
+            );
             let saved: State = serde_json::from_slice(&std::fs::read(path_of(&input)).unwrap()).unwrap();
-            assert_eq!(saved, state(producer_id));
+            assert_eq!(saved.producer_id, producer_id);
         }
         drop(first);
-        assert!(is_in_use(second.save(&state(9)).unwrap_err()));
+        assert!(is_in_use(second.save(state(9)).unwrap_err()));
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }
