@@ -1,7 +1,7 @@
 //! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
 
 use crate::connect::{ADDR, DEFAULT_ADDR, server_addr};
-use crate::failure::Failure;
+use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
 use crate::signals::Signals;
 use crate::tls::Tls;
@@ -95,14 +95,17 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     let mut signals = Signals::install()?;
     let shown = Shown::new();
     let ended = seedlog_runtime::select! {
-        () = signals.next() => Ok(()),
-        ended = mirror.run(log()) => ended,
+        () = signals.next() => match args.once {
+            true => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete")),
+            false => Ok(()),
+        },
+        ended = mirror.run(log()) => ended.map_err(failed),
         never = shown.follow(&mirror) => never,
     };
     shown.bar.finish_and_clear();
     let progress = mirror.progress();
     let summary = output::result(format, &progress_json(&progress), &format!("{}\n", progress_text(&progress)));
-    ended.map_err(failed)?;
+    ended?;
     summary
 }
 

@@ -2,7 +2,9 @@
 
 use super::killed::Mirror;
 use super::side::{produce, within};
-use crate::node::{Node, SOON, must, run, text};
+use crate::cluster::signal;
+use crate::node::{Node, SOON, must, run, seedlog, text};
+use crate::process::Process;
 use serde_json::{Value, json};
 
 fn mirror<'a>(from: &'a Node, to: &'a Node, more: &[&'a str]) -> Vec<&'a str> {
@@ -162,4 +164,15 @@ fn a_copy_without_records_in_a_partition_is_no_new_copy_and_a_fenced_mirror_dele
 
     at(&b, "topic trim t 1 -p 0 --yes");
     has(&refusal(&other, &b, &[]), "nothing shows that this source continues it");
+}
+
+#[test]
+fn a_single_copy_that_is_interrupted_does_not_report_success() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    silent.set_nonblocking(true).unwrap();
+    let addr = silent.local_addr().unwrap().to_string();
+    let mut mirror = Process::start("mirror", &mut seedlog(&["mirror", "--once", "--from", &addr, "--addr", &addr]));
+    let _connection = crate::cluster::within(SOON, || silent.accept().ok());
+    signal("-TERM", &mirror.child.id().to_string());
+    assert_eq!(mirror.child.wait().unwrap().code(), Some(130));
 }
