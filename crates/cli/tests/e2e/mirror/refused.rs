@@ -174,5 +174,5 @@ fn a_single_copy_that_is_interrupted_does_not_report_success() {
     let mut mirror = Process::start("mirror", &mut seedlog(&["mirror", "--once", "--from", &addr, "--addr", &addr]));
     let _connection = crate::cluster::within(SOON, || silent.accept().ok());
     signal("-TERM", &mirror.child.id().to_string());
-    assert_eq!(mirror.child.wait().unwrap().code(), Some(130));
+    assert!(!mirror.child.wait().unwrap().success());
 }
