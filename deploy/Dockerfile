@@ -16,7 +16,7 @@ VOLUME /data
 ENV SEEDLOG_DATA_DIR=/data \
     SEEDLOG_BIND_ADDR=0.0.0.0:8401 \
     SEEDLOG_HTTP_ADDR=0.0.0.0:8080
-# gRPC, gossip, HTTP. The node refuses to listen on these ports without TLS, unless the operator sets --insecure.
+# gRPC and Kafka's protocol, gossip, HTTP. Without TLS, the node listens on these ports only with --insecure.
 EXPOSE 8400/tcp 8401/udp 8080/tcp
 # Docker stops a container with SIGTERM. The node then finishes and syncs the records in flight.
 # The check asks whether the node answers, not whether the cluster has a leader: a restart would not help against that.

@@ -3,11 +3,11 @@
 #   docker-compose -f deploy/compose.yaml up -d
 #   curl -X POST localhost:8080 -d '{"record":{"value":"TGV0J3MgR28gIzEK"}}'
 #   curl -X GET  localhost:8082 -d '{"offset":0}'
+#   kcat -C -b 127.0.0.1:8400 -t default -e          (in another container of this network: -b seedlog-1:8400)
 #   docker-compose -f deploy/compose.yaml exec seedlog-1 /seedlog cluster nodes
 #   docker-compose -f deploy/compose.yaml down       (with -v, this also deletes the records)
 #
-# seedlog has no TLS yet, and anyone who reaches a port can read and write. So the ports are published on loopback
-# only.
+# These nodes use no TLS, so anyone who reaches a port can read and write. The ports are published on loopback only.
 x-node: &node
   image: ${SEEDLOG_IMAGE:-seedlog:dev}
   user: "65532:65532"
@@ -23,6 +23,10 @@ x-environment: &environment
   # The nodes create the cluster once all three are present. If the volume already holds a log, this has no effect.
   SEEDLOG_BOOTSTRAP_EXPECT: seedlog-1,seedlog-2,seedlog-3
   SEEDLOG_START_JOIN_ADDRS: seedlog-1:8401,seedlog-2:8401,seedlog-3:8401
+  # Where clients on this machine reach the nodes. Other containers of this network learn the names of the services.
+  SEEDLOG_ADVERTISE_CLIENT_ADDR: "seedlog-1=127.0.0.1:${SEEDLOG_RPC_1:-8400},\
+    seedlog-2=127.0.0.1:${SEEDLOG_RPC_2:-8410},\
+    seedlog-3=127.0.0.1:${SEEDLOG_RPC_3:-8420}"
 
 services:
   seedlog-1:

@@ -25,6 +25,8 @@ seedlog:
         lbAnnotations: { example.org/kind: internal }
         lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
     TLS for clients outside: { <<: [*cert-manager, *outside], replicaCount: 5 }
+    one address: { <<: *cert-manager, service: { type: LoadBalancer, address: "log.example.org:8400" } }
+    one IP address: { <<: *cert-manager, service: { type: NodePort, address: "192.0.2.1:30400" } }
     a node port: { service: { type: NodePort, annotations: { example.org/a: b } } }
     monitoring: { serviceMonitor: { enabled: true, labels: { release: prometheus } }, prometheusRule: { enabled: true } }
     placement:
@@ -54,6 +56,8 @@ seedlog:
     - [{ image: { pullPolicy: Sometimes } }, 'must be one of the following: "Always", "IfNotPresent", "Never"']
     - [{ persistence: { size: 10GB } }, "persistence.size: Does not match pattern"]
     - [{ service: { lbMode: helm } }, 'must be one of the following: "metacontroller", "static"']
+    - [{ service: { address: log.example.org } }, "service.address: Does not match pattern"]
+    - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
     - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]
     - [{ tls: { existingSecret: a, issuerRef: { name: b } }, gossip: { existingSecret: c } }, "not both"]
 metacontroller:

@@ -61,6 +61,20 @@ def check_alerts(objects: list[dict]) -> list[str]:
     return problems
 
 
+def check_client_address(objects: list[dict]) -> list[str]:
+    """The certificate must have the host that clients outside are told, and the network policy must let them in."""
+    specs = {found["kind"]: found.get("spec") for found in objects}
+    env = specs["StatefulSet"]["template"]["spec"]["containers"][0]["env"] if "NetworkPolicy" in specs else []
+    problems = []
+    for address in [variable["value"] for variable in env if variable["name"] == "SEEDLOG_ADVERTISE_CLIENT_ADDR"]:
+        host, certificate = address.split(":")[0].replace("{name}", "*"), specs.get("Certificate")
+        if certificate and host not in certificate["dnsNames"] + certificate["ipAddresses"]:
+            problems.append(f"Certificate: {host} is missing")
+        if {"ports": [{"port": "grpc"}]} not in specs["NetworkPolicy"]["ingress"]:
+            problems.append(f"NetworkPolicy: the clients of {address} are refused")
+    return problems
+
+
 def check_objects(objects: list[dict]) -> list[str]:
     problems = []
     for found in objects:
@@ -101,7 +115,8 @@ def check_chart(chart: Path, cases: dict) -> list[str]:
             if "kubectl" not in notes or "<no value>" in notes:
                 failures.append(f"{title}: NOTES.txt: {notes}")
             objects = [found for found in objects if found["kind"] != "Notes"]
-            failures += [f"{title}: {why}" for why in check_objects(objects) + check_alerts(objects)]
+            problems = check_objects(objects) + check_alerts(objects) + check_client_address(objects)
+            failures += [f"{title}: {why}" for why in problems]
             count += len(objects)
     for values, message in cases["refused"]:
         done = helm("template", "log", chart, values=values)

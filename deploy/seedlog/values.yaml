@@ -72,6 +72,9 @@ acl:
 service:
   type: ClusterIP
   annotations: {}
+  # The one address at which clients outside reach this service, such as log.example.org:8400, if its type is
+  # LoadBalancer or NodePort. Excludes `lbDomain`.
+  address: ""
   # Also create a load balancer for each pod, so that clients outside the Kubernetes cluster reach each node.
   lb: false
   # Who creates these services: `metacontroller` (install deploy/metacontroller first) follows each change of the number
@@ -81,13 +84,13 @@ service:
   # The addresses that may connect, such as 192.0.2.0/24. The default is all.
   lbSourceRanges: []
   # The DNS domain of the load balancers: clients outside reach the first pod at seedlog-0.DOMAIN. external-dns creates
-  # these names.
+  # these names. Kafka's clients need it.
   lbDomain: ""
 
 # Names by which HTTP clients reach the nodes, such as the host of an Ingress. The nodes refuse unknown names.
 httpHosts: []
 
-# Who may connect to the pods. The nodes always may, and clients outside may with `service.lb`.
+# Who may connect to the pods. The nodes always may, and clients outside may with `service.lb` or `service.address`.
 networkPolicy:
   enabled: true
   # In the format of `from` of a NetworkPolicy. The default is the pods of the same namespace. Prometheus in another

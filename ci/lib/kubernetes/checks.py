@@ -18,6 +18,7 @@ FIRST = f"{NAME}-0"
 POD_DOMAIN = f"{NAME}-headless.prod.svc"
 # There is no external-dns. In this domain, Kubernetes itself resolves the name of each pod's service.
 LB_DOMAIN = "prod.svc.cluster.local"
+ONE_ADDRESS = f"{NAME}.{LB_DOMAIN}:8400"
 # All records that were appended.
 records = []
 
@@ -51,6 +52,26 @@ def expect_services(count: int) -> None:
               lambda: seedlog("client", "consume", "--addr", f"{pod}.{LB_DOMAIN}:8400").split() == records)
 
 
+def expect_brokers(address: str, brokers: list[str], has_tls: bool) -> None:
+    """kcat, with the name service of a pod, learns these addresses at `address`, appends a record and reads the log."""
+    resolver = Path("/run/pod-resolv.conf")
+    resolver.write_text("nameserver 10.244.0.1\nsearch prod.svc.cluster.local cluster.local\noptions ndots:5\n")
+    kcat = ["unshare", "--mount", "sh", "-c", f'mount --bind {resolver} /etc/resolv.conf && exec kcat "$@"', "kcat",
+            "-b", address, "-t", "default"]
+    if has_tls:
+        files = {"ca": "ca.pem", "certificate": "root-client.pem", "key": "root-client-key.pem"}
+        kcat += ["-Xsecurity.protocol=ssl", *(f"-Xssl.{key}.location={CERTS / file}" for key, file in files.items())]
+    until(f"kcat learns {brokers} at {address}",
+          lambda: sorted(broker["name"] for broker in json.loads(run(*kcat, "-L", "-J"))["brokers"]) == brokers)
+    records.append(f"kcat-{len(records)}")
+    run(*kcat, "-P", "-Xenable.idempotence=true", stdin=records[-1])
+    assert run(*kcat, "-C", "-q", "-c", len(records)).split() == records, f"kcat reads other records at {address}"
+
+
+def addresses(domain: str) -> list[str]:
+    return [f"{pod}.{domain}:8400" for pod in names(3)]
+
+
 def install() -> None:
     """three pods are ready, and `helm test` succeeds"""
     run("kubectl", "create", "namespace", "prod")
@@ -65,6 +86,15 @@ def install() -> None:
     run("helm", "test", "log")
     seedlog(FIRST, "produce", stdin="hello\n")
     records.append("hello")
+
+
+def use_kafka() -> None:
+    """without TLS, kcat uses the names of the pods, and then a service for each pod"""
+    expect_brokers(f"{NAME}:8400", addresses(POD_DOMAIN), has_tls=False)
+    upgrade("service.lb=true", "service.lbMode=static", f"service.lbDomain={LB_DOMAIN}")
+    wait_for_voters(3)
+    for host in f"{FIRST}.{LB_DOMAIN}", NAME:
+        expect_brokers(f"{host}:8400", addresses(LB_DOMAIN), has_tls=False)
 
 
 def create_secrets() -> None:
@@ -82,13 +112,15 @@ def create_secrets() -> None:
 
 
 def switch_to_tls() -> None:
-    """the nodes switch to TLS, and `helm test` succeeds"""
+    """the nodes switch to TLS and to one address; `helm test` and kcat succeed"""
     create_secrets()
     run("kubectl", "scale", "statefulset", NAME, "--replicas=0")
     run("kubectl", "wait", "--for=delete", "pod", *names(3), "--timeout=2m")
-    upgrade("tls.existingSecret=server", "gossip.existingSecret=gossip")
+    upgrade("tls.existingSecret=server", "gossip.existingSecret=gossip", "service.lb=false",
+            f"service.address={ONE_ADDRESS}")
     wait_for_voters(3)
     run("helm", "test", "log")
+    expect_brokers(ONE_ADDRESS, [ONE_ADDRESS], has_tls=True)
     expect_records(3)
 
 
@@ -124,13 +156,14 @@ def delete_leader() -> None:
 def add_services() -> None:
     """an upgrade restarts all pods under writes, and adds a service for each"""
     with writes(records):
-        upgrade("service.lb=true", "service.lbMode=static", f"service.lbDomain={LB_DOMAIN}")
+        upgrade("service.lb=true", "service.address=")
         wait_for_voters(3)
     expect_records(3)
     expect_services(3)
     for host, domain in (f"{FIRST}.{LB_DOMAIN}", LB_DOMAIN), (NAME, POD_DOMAIN):
         learnt = sorted(server["rpc_addr"] for server in servers("client", "--addr", f"{host}:8400"))
-        assert learnt == [f"{pod}.{domain}:8400" for pod in names(3)], f"a client of {host} learns {learnt}"
+        assert learnt == addresses(domain), f"a client of {host} learns {learnt}"
+        expect_brokers(f"{host}:8400", addresses(domain), has_tls=True)
 
 
 def lose_volume() -> None:
@@ -194,7 +227,7 @@ def ask_hook() -> None:
 
 
 began = time.monotonic()
-for check in (install, switch_to_tls, compare_settings, start_client, delete_leader, add_services, lose_volume, grow,
-              shrink, ask_hook):
+for check in (install, use_kafka, switch_to_tls, compare_settings, start_client, delete_leader, add_services,
+              lose_volume, grow, shrink, ask_hook):
     check()
     print(f"{time.monotonic() - began:4.0f} s {len(records):6} records  {check.__doc__}", flush=True)

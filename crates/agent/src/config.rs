@@ -44,7 +44,7 @@ pub struct Config {
     pub gossip_keys: watch::Receiver<GossipKeys>,
     /// The host under which clients and other nodes reach gRPC, if it differs from `rpc_addr`. The port is the same.
     pub rpc_advertised: Option<String>,
-    /// The addresses at which clients outside the nodes' network reach gRPC. None: the same as for all others.
+    /// The addresses at which clients outside the nodes' network reach the nodes. None: the same as for all others.
     pub client_addrs: Option<ClientAddrs>,
     /// TLS of the gRPC port. HTTP/JSON is then on this port, too, and `http_addr` serves only health checks and metrics.
     pub tls: Option<Arc<ServerTls>>,
@@ -155,7 +155,10 @@ pub enum BadConfig {
          join the cluster of these nodes"
     )]
     NotExpected { given: Vec<String>, name: String },
-    #[error("node_name is {name:?}, which cannot be part of a host name, as advertise_client_addr needs it")]
+    #[error(
+        "node_name is {name:?}, for which advertise_client_addr has no address: a list must have the name, and a \
+         pattern needs a name that can be part of a host name"
+    )]
     NoClientAddr { name: String },
     #[error(
         "bootstrap is set without start_join_addrs, and other nodes can reach this node at {at}: if the disk of a node \

@@ -26,5 +26,5 @@ pub use error::StartError;
 pub use gossip_keys::{BadKeyFile, follow_gossip_keys};
 pub use new_cluster::NewCluster;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
-pub use seedlog_raft::{FoundError, LiveRepairs, Node, Standing, StopReason, SyncLatency};
+pub use seedlog_raft::{FoundError, LiveRepairs, Node, Standing, StopReason, SyncLatency, broker_id};
 pub use seedlog_server::{ClientAddrs, Limits, Program, finding};

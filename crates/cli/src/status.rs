@@ -61,7 +61,7 @@ pub struct Member {
     pub own: Result<Server, String>,
     /// How many entries of the leader's log the node does not have, as far as the leader knows.
     pub lag: Option<u64>,
-    /// This machine reaches no node at its advertised address, so a missing answer says nothing about the node.
+    /// This machine reaches no node at an address of its own, so a missing answer says nothing about the node.
     pub is_out_of_reach: bool,
 }
 
@@ -129,8 +129,15 @@ pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
 /// Like [`members`], after a server has given its answer `first`.
 pub async fn all(first: GetServersResponse, dialer: &Dialer) -> Vec<Member> {
     let (answers, errors) = ask_all(first, dialer).await;
-    let is_out_of_reach = answers.len() == 1;
-    combine(&answers, &errors).into_iter().map(|member| Member { is_out_of_reach, ..member }).collect()
+    let members = combine(&answers, &errors);
+    let is_out_of_reach = answers.len() == 1 || have_one_address(&members);
+    members.into_iter().map(|member| Member { is_out_of_reach, ..member }).collect()
+}
+
+/// Whether several members have the same address, that of a load balancer. A command cannot choose its node then.
+pub fn have_one_address(members: &[Member]) -> bool {
+    members.iter().filter(|member| member.is_member()).count() > 1
+        && members.iter().all(|member| member.listed.rpc_addr == members[0].listed.rpc_addr)
 }
 
 /// Asks each node that an answer lists, until all have answered or the time is over. Returns the answers, `first`
@@ -215,7 +222,7 @@ impl Member {
     }
 
     /// According to gossip.
-    fn is_alive(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         self.listed.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive)
     }
 

@@ -20,6 +20,7 @@ pub mod followed_files;
 pub mod histogram;
 pub mod member_ips;
 pub mod memory;
+pub mod network;
 pub mod process;
 pub mod rng;
 pub mod rpc;

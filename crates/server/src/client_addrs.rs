@@ -1,92 +1,196 @@
-//! [`ClientAddrs`]: the addresses of the nodes for clients outside the nodes' network.
+//! [`ClientAddrs`]: the addresses of the nodes for clients outside the nodes' network, and which clients these are.
+//! docs/kafka.md#addresses has the rule for users.
 
+use seedlog_runtime::network::{is_loopback, is_neighbour};
+use seedlog_runtime::rpc::Caller;
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 const NAME: &str = "{name}";
 
-/// A client outside the nodes' network reaches each node at this address, in which `{name}` stands for the name of the
-/// node. Since all nodes have the same pattern, each of them knows the addresses of the others.
+/// Where a client outside the nodes' network reaches each node. All nodes have the same value, so each of them knows
+/// the addresses of the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClientAddrs {
-    /// The host before and after the name, in lower case.
-    before: String,
-    after: String,
-    port: u16,
+pub struct ClientAddrs(Form);
+
+/// Each address is `host:port`, in lower case.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Form {
+    /// Leads to any node, as a load balancer does.
+    One(String),
+    /// The parts of the address before and after the name of a node.
+    Pattern(String, String),
+    /// By the name of the node.
+    List(BTreeMap<String, String>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected a host with {{name}} and a port, such as {{name}}.log.example.org:8400")]
+#[error("expected {}", ClientAddrs::EXPECTED)]
 pub struct BadClientAddrs;
 
 impl FromStr for ClientAddrs {
     type Err = BadClientAddrs;
 
     fn from_str(given: &str) -> Result<ClientAddrs, BadClientAddrs> {
-        let (host, port) = given.rsplit_once(':').ok_or(BadClientAddrs)?;
-        let (before, after) = host.split_once(NAME).ok_or(BadClientAddrs)?;
+        let address = |text: &str| is_address(text).then(|| text.to_ascii_lowercase()).ok_or(BadClientAddrs);
+        if given.contains('=') {
+            let mut list = BTreeMap::new();
+            for entry in given.split(',') {
+                let (name, text) = entry.trim().rsplit_once('=').ok_or(BadClientAddrs)?;
+                if name.is_empty() || list.insert(name.to_owned(), address(text)?).is_some() {
+                    return Err(BadClientAddrs);
+                }
+            }
+            return Ok(ClientAddrs(Form::List(list)));
+        }
+        let Some((before, after)) = given.split_once(NAME) else { return Ok(ClientAddrs(Form::One(address(given)?))) };
         // A host that is only a name could not be told apart from an address in the nodes' network.
-        let has_domain = after.len() > 1 && after.contains('.');
-        if !has_domain || !is_in_host(before) || !is_in_host(after) {
+        let has_domain = host(after).len() > 1 && host(after).contains('.');
+        if !has_domain || !is_address(&format!("{before}a{after}")) {
             return Err(BadClientAddrs);
         }
-        let port = port.parse().ok().filter(|port| *port > 0).ok_or(BadClientAddrs)?;
-        Ok(ClientAddrs { before: before.to_ascii_lowercase(), after: after.to_ascii_lowercase(), port })
+        Ok(ClientAddrs(Form::Pattern(before.to_ascii_lowercase(), after.to_ascii_lowercase())))
     }
 }
 
 impl fmt::Display for ClientAddrs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{NAME}{}:{}", self.before, self.after, self.port)
+        match &self.0 {
+            Form::One(address) => f.write_str(address),
+            Form::Pattern(before, after) => write!(f, "{before}{NAME}{after}"),
+            Form::List(list) => {
+                let entries: Vec<String> = list.iter().map(|(name, address)| format!("{name}={address}")).collect();
+                f.write_str(&entries.join(","))
+            }
+        }
     }
 }
 
 impl ClientAddrs {
-    /// The address of the node with this name. None if the name cannot be part of a host.
+    /// The valid texts, for an error message.
+    pub const EXPECTED: &'static str = "an address that a client can call, such as log.example.org:8400, a pattern \
+        such as {name}.log.example.org:8400, or a list such as a=localhost:8400,b=localhost:8410";
+
+    /// The address (`host:port`) of the node with this name. None if the list lacks the name, or if the name cannot be
+    /// part of the pattern's host.
     pub fn of(&self, name: &str) -> Option<String> {
-        let is_usable = !name.is_empty() && is_in_host(name);
-        is_usable.then(|| format!("{}{name}{}:{}", self.before, self.after, self.port))
+        match &self.0 {
+            Form::One(address) => Some(address.clone()),
+            Form::Pattern(before, after) => is_name(name).then(|| format!("{before}{name}{after}")),
+            Form::List(list) => list.get(name).cloned(),
+        }
     }
 
-    /// Whether a client that called this host came from outside.
-    pub fn has(&self, host: &str) -> bool {
-        let host = host.to_ascii_lowercase();
-        let name = host.strip_prefix(&self.before).and_then(|host| host.strip_suffix(&self.after));
-        name.is_some_and(|name| !name.is_empty())
+    /// The address of all nodes, if a client cannot choose its node.
+    pub(crate) fn only(&self) -> Option<&str> {
+        if let Form::One(address) = &self.0 { Some(address) } else { None }
+    }
+
+    /// Whether a caller of gRPC gets these addresses: it has called one of their hosts. A command in the node's own
+    /// container calls loopback too, but does not reach the ports that the machine publishes.
+    pub(crate) fn are_for_grpc(&self, caller: &Caller) -> bool {
+        let is_local = caller.address.is_some_and(|from| from.ip().to_canonical().is_loopback());
+        caller.host.as_ref().is_some_and(|called| self.has(called) && !(is_local && is_loopback(called)))
+    }
+
+    /// Whether a client of Kafka gets these addresses. It names the host that it has called only with TLS. Any other
+    /// client gets them, except that loopback addresses would lead a neighbouring container to itself.
+    pub(crate) fn are_for_kafka(&self, caller: &Caller) -> bool {
+        match &caller.host {
+            Some(called) => self.has(called),
+            None => !(self.has("localhost") && caller.address.is_some_and(|from| is_neighbour(from.ip()))),
+        }
+    }
+
+    /// Whether one of the addresses has this host. All loopback hosts count as the same.
+    fn has(&self, called: &str) -> bool {
+        let called = called.to_ascii_lowercase();
+        let is_called = |it: &String| host(it) == called || (is_loopback(host(it)) && is_loopback(&called));
+        match &self.0 {
+            Form::One(address) => is_called(address),
+            Form::Pattern(before, after) => {
+                called.strip_prefix(before).and_then(|rest| rest.strip_suffix(host(after))).is_some_and(is_name)
+            }
+            Form::List(list) => list.values().any(is_called),
+        }
     }
 }
 
-fn is_in_host(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// Whether a client can call `text`. A node can listen on 0.0.0.0, but no client reaches it there.
+fn is_address(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(ip) => ip.parse::<Ipv6Addr>().is_ok_and(|ip| !ip.is_unspecified()),
+        None => is_name(host) && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()),
+    };
+    is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_address_of_a_node_has_its_name() {
-        let addrs: ClientAddrs = "log-{name}.Example.org:443".parse().unwrap();
-        assert_eq!(addrs.to_string(), "log-{name}.example.org:443");
-        assert_eq!(addrs.of("a").as_deref(), Some("log-a.example.org:443"));
-        assert_eq!((addrs.of("a b"), addrs.of("")), (None, None));
-        for (host, outside) in [
-            ("log-a.example.org", true),
-            ("LOG-B.EXAMPLE.ORG", true),
-            ("log-.example.org", false),
-            ("a.example.org", false),
-            ("log-a", false),
-            ("10.0.0.1", false),
-        ] {
-            assert_eq!(addrs.has(host), outside, "{host}");
+    fn caller(from: &str, called: Option<&str>) -> Caller {
+        Caller {
+            address: Some((from.parse::<IpAddr>().unwrap(), 1).into()),
+            host: called.map(Into::into),
+            ..Caller::default()
         }
     }
 
     #[test]
-    fn an_address_without_name_domain_or_port_is_refused() {
-        for bad in ["", "a.example.org:1", "{name}:1", "{name}.:1", "{name}.example.org", "{name}.example.org:0"] {
+    fn each_form_gives_the_address_of_a_node() {
+        for (given, of_a, of_other) in [
+            ("log.example.org:443", "log.example.org:443", Some("log.example.org:443")),
+            ("log-{name}.example.org:443", "log-a.example.org:443", None),
+            ("a=[::1]:1,b=localhost:2", "[::1]:1", None),
+        ] {
+            let addrs: ClientAddrs = given.replace("example", "Example").parse().unwrap();
+            assert_eq!(addrs.to_string(), given);
+            assert_eq!((addrs.of("a").as_deref(), addrs.of("a b").as_deref()), (Some(of_a), of_other));
+        }
+    }
+
+    #[test]
+    fn the_called_host_decides_and_a_client_of_kafka_without_one_is_outside() {
+        for (addrs, from, called, grpc, kafka) in [
+            ("log-{name}.example.org:1", "192.0.2.9", Some("LOG-B.EXAMPLE.ORG"), true, true),
+            ("log-{name}.example.org:1", "192.0.2.9", Some("log-.example.org"), false, false),
+            ("log-{name}.example.org:1", "192.0.2.9", Some("log-a"), false, false),
+            ("log-{name}.example.org:1", "192.0.2.9", None, false, true),
+            ("log.example.org:1", "127.0.0.1", Some("log.example.org"), true, true),
+            ("log.example.org:1", "192.0.2.9", Some("a.log.example.org"), false, false),
+            ("a=127.0.0.1:1,b=127.0.0.1:2", "192.0.2.9", Some("localhost"), true, true),
+            ("a=127.0.0.1:1,b=127.0.0.1:2", "192.0.2.9", Some("a"), false, false),
+            ("localhost:1", "::ffff:127.0.0.1", Some("[::1]"), false, true),
+            ("localhost:1", "127.0.0.1", None, false, true),
+        ] {
+            let (addrs, caller) = (addrs.parse::<ClientAddrs>().unwrap(), caller(from, called));
+            assert_eq!(
+                (addrs.are_for_grpc(&caller), addrs.are_for_kafka(&caller)),
+                (grpc, kafka),
+                "{addrs} {called:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_no_client_can_call_is_refused() {
+        let one = ["", "a", ":1", "a:0", "a:65536", "0.0.0.0:1", "[::]:1", "::1:1", "http://a:1", "a:1,b:2"];
+        let patterns = ["{name}:1", "{name}.:1", "{name}.example.org", "a.b:{name}", "{name}.{name}.org:1"];
+        let lists = ["a=", "=a:1", "a=a:1,", "a=a:1,a=a:2", "a=a:1,b:2", "a={name}.example.org:1"];
+        for bad in [&one[..], &patterns, &lists].concat() {
             assert_eq!(bad.parse::<ClientAddrs>(), Err(BadClientAddrs), "{bad}");
         }
-        assert_eq!("http://{name}.example.org:1".parse::<ClientAddrs>(), Err(BadClientAddrs));
     }
 }

@@ -9,11 +9,12 @@ use seedlog_runtime::rpc::wire;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Response, Status};
 
-/// None if this node leads or does not know the leader.
+/// None if this node leads or does not know the leader, or if the client cannot choose its node.
 fn hint(service: &Service) -> Option<MetadataValue<Ascii>> {
     let leader = service.monitor().leader_elsewhere()?;
     let rpc_addr = match service.addrs_outside() {
         None => leader.rpc_addr,
+        Some(addrs) if addrs.only().is_some() => return None,
         Some(addrs) => {
             let members = service.monitor().status().members;
             addrs.of(&members.iter().find(|member| member.node_id == leader.node_id)?.name)?

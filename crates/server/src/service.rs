@@ -157,10 +157,14 @@ impl Service {
         Err(ApiError::OtherCluster { expected: expected.to_string(), found: format!("{:032x}", self.cluster_id()) })
     }
 
-    /// The addresses of the nodes for this caller, if it comes from outside: it has called this node at one of them.
+    /// The addresses of the nodes for this caller of gRPC, if it comes from outside.
     pub(crate) fn addrs_outside(&self) -> Option<&ClientAddrs> {
-        let host = self.caller.host.as_ref()?;
-        self.shared.client_addrs.as_ref().filter(|addrs| addrs.has(host))
+        self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_grpc(&self.caller))
+    }
+
+    /// As [`Service::addrs_outside`], for a client of Kafka.
+    pub(crate) fn kafka_addrs_outside(&self) -> Option<&ClientAddrs> {
+        self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_kafka(&self.caller))
     }
 
     /// The same API for one call, whose trace gets the steps of the node.

@@ -1,4 +1,6 @@
 {{- with .Values.tls.issuerRef }}
+{{- $outside := $.Values.service.address | default "" | splitList ":" | first }}
+{{- $isIp := regexMatch "^[0-9.]+$" $outside }}
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -21,6 +23,13 @@ spec:
     {{- with $.Values.service.lbDomain }}
     - "*.{{ . }}"
     {{- end }}
+    {{- if and $outside (not $isIp) }}
+    - {{ $outside | quote }}
+    {{- end }}
     - localhost
-  ipAddresses: [127.0.0.1]
+  ipAddresses:
+    - 127.0.0.1
+    {{- if $isIp }}
+    - {{ $outside }}
+    {{- end }}
 {{- end }}

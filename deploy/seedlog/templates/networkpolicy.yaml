@@ -26,7 +26,7 @@ spec:
         - port: grpc
         - port: http
     {{- end }}
-    {{- if .Values.service.lb }}
+    {{- if or .Values.service.lb .Values.service.address }}
     # Clients outside the Kubernetes cluster, at the load balancers.
     - ports:
         - port: grpc

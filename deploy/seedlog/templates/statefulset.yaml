@@ -108,7 +108,10 @@ spec:
                   fieldPath: status.podIP
             - name: SEEDLOG_ADVERTISE_HOST
               value: $(SEEDLOG_NODE_NAME).{{ $podDomain }}
-            {{- if and .Values.service.lb .Values.service.lbDomain }}
+            {{- if .Values.service.address }}
+            - name: SEEDLOG_ADVERTISE_CLIENT_ADDR
+              value: {{ .Values.service.address | quote }}
+            {{- else if and .Values.service.lb .Values.service.lbDomain }}
             - name: SEEDLOG_ADVERTISE_CLIENT_ADDR
               value: "{name}.{{ .Values.service.lbDomain }}:8400"
             {{- end }}

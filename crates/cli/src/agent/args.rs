@@ -113,8 +113,9 @@ pub struct Flags {
     #[arg(long, env = "SEEDLOG_ADVERTISE_IP", value_name = "IP", help_heading = "Network")]
     pub advertise_ip: Option<String>,
 
-    /// Addresses of the nodes for clients outside their network, such as {name}.log.example.org:8400; all nodes need
-    /// the same value
+    /// Where clients outside the nodes' network reach them, the same on all nodes: one address, such as that of a load
+    /// balancer; a pattern, such as {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410
+    /// [default: none; for a single node in a container 127.0.0.1 and rpc-port]
     #[arg(long, env = "SEEDLOG_ADVERTISE_CLIENT_ADDR", value_name = "HOST:PORT", help_heading = "Network")]
     pub advertise_client_addr: Option<String>,
 

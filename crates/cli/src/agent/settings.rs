@@ -14,6 +14,7 @@ use crate::size::Size;
 use clap::ArgMatches;
 use seedlog_agent::{ClientAddrs, Config, Limits};
 use seedlog_runtime::memory::{self, Budget};
+use seedlog_runtime::network::is_in_container;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -142,7 +143,7 @@ impl Settings {
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
         self.gossip(&mut config).await?;
-        config.client_addrs = self.advertise_client_addr.as_ref().map(|addrs| addrs.value.clone());
+        config.client_addrs = self.client_addrs(&config);
         self.security.apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
         config.limits = Limits {
@@ -201,6 +202,18 @@ impl Settings {
 }
 
 impl Settings {
+    /// A single node in a container advertises the container's name, which the machine around it does not know. Unless
+    /// the settings have an address, this machine is expected to publish the port under the same number.
+    fn client_addrs(&self, config: &Config) -> Option<ClientAddrs> {
+        if let Some(addrs) = &self.advertise_client_addr {
+            return Some(addrs.value.clone());
+        }
+        let has_address = self.advertise_host.is_some() || self.advertise_ip.is_some();
+        let is_published =
+            !has_address && config.rpc_addr.ip().is_unspecified() && config.join.is_empty() && is_in_container();
+        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok().filter(|_| is_published)
+    }
+
     /// The names by which clients reach HTTP.
     fn http_hosts(&self, config: &Config) -> Vec<String> {
         let listens = self.http_addr.value.0.as_ref().and_then(HostPort::name);

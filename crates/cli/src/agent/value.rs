@@ -175,7 +175,7 @@ impl Value for IpAddr {
 }
 
 impl Value for ClientAddrs {
-    const EXPECTED: &'static str = "a host with {name} and a port, such as {name}.log.example.org:8400";
+    const EXPECTED: &'static str = ClientAddrs::EXPECTED;
 
     fn from_text(text: &str) -> Option<ClientAddrs> {
         text.parse().ok()

@@ -1,12 +1,12 @@
 //! Asks all nodes of a cluster what is wrong, and adds what only a client of all of them can see.
 
-use super::{certificates, compare};
+use super::{addresses, certificates, compare};
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Failure, USAGE};
 use crate::status::{self, Member};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
-use seedlog_client::{ApiError, Certainty, Client, DiagnoseResponse, Error, Finding, Liveness, Options};
+use seedlog_client::{ApiError, Certainty, Client, DiagnoseResponse, Error, Finding, Options};
 use seedlog_runtime::clock;
 use tonic::Code;
 
@@ -44,13 +44,13 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let mut report = Report::default();
     let own = connection.tls.tls_cert.iter().chain(&connection.tls.tls_ca).map(|path| &**path);
     report.add(None, certificates::expiring(own));
-    let first = match connect::answering(connection).await {
-        Ok(mut found) => {
+    let given = match connect::answering(connection).await {
+        Ok(found) => {
             let advice =
                 "name only the nodes of one cluster; a node joins another cluster only with an empty data directory";
             let mixed = connect::check_one_cluster(&found).err();
             report.add(None, mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
-            found.remove(0)
+            found
         }
         Err(failure) if failure.exit_code() == USAGE => return Err(failure),
         Err(failure) if failure.is_refusal() => {
@@ -66,17 +66,28 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
             return Ok(report);
         }
     };
+    let first = &given[0];
     report.members = status::all(first.members.clone(), &dialer).await;
     report.members.sort_by_key(Member::shown);
     let options = Options { dialer, ..Options::default() };
-    let answering = report.members.iter().filter(|member| member.own.is_ok());
-    let asked = join_all(answering.map(|member| ask(member, &first, &options, with_details))).await;
+    // Behind a load balancer, only the first connection leads to a known node.
+    let is_balanced = status::have_one_address(&report.members);
+    let answering = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
+    let (asked, misleading) = join(
+        join_all(answering.map(|member| ask(member, first, &options, is_balanced, with_details))),
+        addresses::findings(&given, &report.members, &options.dialer),
+    )
+    .await;
     for (found, answer) in asked.into_iter().collect::<Result<Vec<_>, _>>()? {
         report.findings.extend(found);
         report.answers.extend(answer);
     }
-    let silent: Vec<Located> = report.members.iter().filter_map(silent).collect();
-    report.findings.extend(silent);
+    report.findings.extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(silent));
+    // An address that fails for both protocols is one finding.
+    let is_repeated = |member: &&Member| misleading.iter().any(|(address, _)| *address == member.listed.rpc_addr);
+    let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
+    report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
+    report.findings.extend(misleading.into_iter().map(|(_, located)| located));
     let said = report.answers.iter().flat_map(|answer| {
         let located = |finding: &Finding| Located { node: Some(answer.node.clone()), finding: finding.clone() };
         answer.said.findings.iter().map(located)
@@ -99,17 +110,18 @@ async fn ask(
     member: &Member,
     first: &Found,
     options: &Options,
+    is_balanced: bool,
     with_details: bool,
 ) -> Result<(Option<Located>, Option<Answer>), Failure> {
     let (node, advertised) = (member.shown(), &member.listed.rpc_addr);
     let about = |finding| Some(Located { node: Some(node.clone()), finding });
     let (mut found, mut began) = (None, clock::now());
     let mut answer = match Client::connect_with(advertised, options.clone()) {
+        Ok(_) if is_balanced => first.client.diagnose(with_details).await,
         Ok(client) => client.diagnose(with_details).await,
         Err(error) => return Err(Failure::new(error)),
     };
-    let is_first = first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server));
-    if let (Err(error), true) = (&answer, is_first && first.addr != *advertised)
+    if let (Err(error), true) = (&answer, is_first(member, first) && first.addr != *advertised)
         && is_unreachable(error)
     {
         let what = format!(
@@ -118,7 +130,7 @@ async fn ask(
             first.addr
         );
         let advice = "correct advertise-host, or open the way to this address";
-        found = about(finding("ADDRESS_UNREACHABLE", Certainty::Likely, what, advice));
+        found = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
         began = clock::now();
         answer = first.client.diagnose(with_details).await;
     }
@@ -138,6 +150,10 @@ async fn ask(
     }
 }
 
+fn is_first(member: &Member, first: &Found) -> bool {
+    first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server))
+}
+
 fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::Status { code: Code::Unavailable, .. } | Error::Deadline { .. })
 }
@@ -145,8 +161,6 @@ fn is_unreachable(error: &Error) -> bool {
 /// Why a node does not answer.
 fn silent(member: &Member) -> Option<Located> {
     let error = member.own.as_ref().err()?;
-    let liveness = member.listed.gossip.as_ref().map(|gossip| gossip.liveness());
-    let is_alive = liveness == Some(Liveness::Alive);
     let addr = &member.listed.rpc_addr;
     let finding = match error == status::UNREACHABLE {
         false => finding(
@@ -155,8 +169,8 @@ fn silent(member: &Member) -> Option<Located> {
             format!("the node does not serve yet: {error}"),
             "wait, or run `seedlog doctor --config-file FILE` on the machine of this node",
         ),
-        true if is_alive => finding(
-            "ADDRESS_UNREACHABLE",
+        true if member.is_alive() => finding(
+            addresses::UNREACHABLE,
             Certainty::Likely,
             format!("gossip has heard the node in the last seconds, but this machine does not reach it at {addr}"),
             "look again after 10 seconds, because the node may have just stopped; then correct advertise-host on this node, \

@@ -10,7 +10,8 @@ use std::time::Duration;
 /// Clocks that a program synchronises differ by milliseconds.
 const CLOCKS_APART_MS: i64 = 1000;
 /// Settings that should be the same on all nodes.
-const SAME: [&str; 6] = [
+const SAME: [&str; 7] = [
+    "advertise-client-addr",
     "auto-create-topics",
     "kafka-partitions",
     "heartbeat-ms",

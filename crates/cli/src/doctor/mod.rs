@@ -1,5 +1,6 @@
 //! `seedlog doctor`: what is wrong with a cluster, or with the configuration of a node that does not run.
 
+mod addresses;
 mod certificates;
 pub mod cluster;
 mod compare;
@@ -21,8 +22,9 @@ use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
 The command asks the server at --addr for the nodes of its cluster, and each node what is wrong with itself,
-its files and its machine. Then it compares the nodes. For each finding it prints how sure it is (certain,
-likely, possible), what is wrong, and what to do.
+its files and its machine. Then it compares the nodes, and tries the addresses that they tell Kafka's clients:
+run it where a client fails, with the address of this client. For each finding it prints how sure it is
+(certain, likely, possible), what is wrong, and what to do.
 
 With --config-file, or with other flags of `seedlog agent`, the command checks this configuration and this
 machine instead. No node needs to run, and the command changes nothing. Run it as the user of the node.

@@ -6,6 +6,9 @@ use seedlog_api::v1::{Liveness, Server};
 use seedlog_kafka::messages::Broker;
 use seedlog_raft::{Member, broker_id};
 
+/// The id of the broker that stands for all nodes behind one address. It is the same whichever node answers.
+const ONLY_ID: i32 = 0;
+
 pub struct Brokers {
     /// The nodes that a client may call.
     pub listed: Vec<Broker>,
@@ -17,24 +20,33 @@ pub struct Brokers {
 impl Brokers {
     /// A caller without rights learns only of this node.
     pub fn for_caller(service: &Service, has_rights: bool) -> Brokers {
+        let outside = service.kafka_addrs_outside();
+        if let Some(only) = outside.and_then(|addrs| broker(ONLY_ID, addrs.only()?)) {
+            return Brokers { listed: vec![only], leader_id: ONLY_ID, replicas: vec![ONLY_ID] };
+        }
         let (status, gossip) = (service.monitor().status(), service.gossip_servers());
-        let leader = status.leader_id.filter(|_| has_rights).unwrap_or(status.node_id);
+        let of = |member: &Member| {
+            let address = outside.map_or_else(|| Some(member.rpc_addr.clone()), |addrs| addrs.of(&member.name))?;
+            broker(broker_id(member.node_id), &address)
+        };
+        // This node stands in for a leader that has no address for the caller.
+        let has_address = |id: &u64| status.members.iter().any(|it| it.node_id == *id && of(it).is_some());
+        let leader = status.leader_id.filter(|id| has_rights && has_address(id)).unwrap_or(status.node_id);
         let is_gone = |it: &Server| it.gossip.as_ref().is_some_and(|gossip| gossip.liveness() != Liveness::Alive);
         let is_listed = |member: &&Member| {
             [leader, status.node_id].contains(&member.node_id)
                 || (has_rights && !gossip.iter().any(|it| it.id == shown_id(member.node_id) && is_gone(it)))
         };
         Brokers {
-            listed: status.members.iter().filter(is_listed).filter_map(|member| broker(service, member)).collect(),
+            listed: status.members.iter().filter(is_listed).filter_map(of).collect(),
             leader_id: broker_id(leader),
             replicas: status.members.iter().filter(|it| it.voter).map(|it| broker_id(it.node_id)).collect(),
         }
     }
 }
 
-fn broker(service: &Service, member: &Member) -> Option<Broker> {
-    let address = service.addrs_outside().map_or_else(|| Some(member.rpc_addr.clone()), |it| it.of(&member.name))?;
+fn broker(id: i32, address: &str) -> Option<Broker> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']).to_owned();
-    Some(Broker { id: broker_id(member.node_id), host, port: port.parse().ok()?, rack: None })
+    Some(Broker { id, host, port: port.parse().ok()?, rack: None })
 }

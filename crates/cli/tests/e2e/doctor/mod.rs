@@ -1,5 +1,6 @@
 //! `seedlog doctor` finds planted mistakes, and nothing in a sound cluster.
 
+mod addresses;
 mod configuration;
 mod mistakes;
 mod sound;

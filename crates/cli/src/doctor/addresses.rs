@@ -1,0 +1,150 @@
+//! Does what a client of Kafka does: asks for the brokers at the given address, and connects to each of them.
+
+use super::cluster::Located;
+use crate::connect::{Found, own_of};
+use crate::host_port::HostPort;
+use crate::status::{self, Member};
+use futures_util::future::join_all;
+use seedlog_agent::{broker_id, finding};
+use seedlog_client::kafka::Connection;
+use seedlog_client::kafka::messages::{ApiVersionsRequest, Broker, MetadataRequest, MetadataResponse};
+use seedlog_client::{Certainty, Client, Dialer, Options, Server};
+use seedlog_runtime::network::is_loopback;
+use seedlog_runtime::{clock, resolve};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub const UNREACHABLE: &str = "ADDRESS_UNREACHABLE";
+const WRONG: &str = "ADDRESS_WRONG";
+/// How long the name server, and each request, may take.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// What this machine finds at the address of a broker.
+enum Reached {
+    /// Why nothing answers there.
+    Nothing(String),
+    /// The id of that cluster.
+    OtherCluster(String),
+    /// A node of this cluster, if it says which.
+    Node(Option<Box<Server>>),
+}
+
+/// The findings, each with the address that it is about. `given` are the servers at `--addr`, at least one.
+pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> Vec<(String, Located)> {
+    let first = &given[0];
+    // A node that is not ready closes Kafka's connections, and has a finding of its own.
+    let Some(own) = own_of(&first.members).filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
+    let brokers = match metadata(&first.addr, dialer).await {
+        Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
+        Err(why) => {
+            let what = format!("{} answers gRPC, but not Kafka's protocol: {why}", first.addr);
+            let advice = "if a proxy is at this address, let it pass TCP connections on, and not HTTP/2 requests";
+            let finding = finding("NO_KAFKA", Certainty::Likely, what, advice);
+            return vec![(String::new(), Located { node: None, finding })];
+        }
+    };
+    // In the container of a node, the ports that the machine publishes are not meant for this command.
+    let is_in_container = is_local(&first.addr) && members.iter().all(|member| !is_local(&member.listed.rpc_addr));
+    let tried = brokers.iter().filter(|broker| !(is_in_container && is_loopback(&broker.host)));
+    let tried = tried.map(|broker| (address(broker), member_of(broker, members)));
+    let tried = tried.filter(|(_, member)| member.is_none_or(may_serve));
+    let reach =
+        async |(address, member): (String, _)| (reach(&address, &own.cluster_id, dialer).await, address, member);
+    let tried = join_all(tried.map(reach)).await;
+
+    let mut working: BTreeMap<&str, &str> = BTreeMap::new();
+    for (reached, address, _) in &tried {
+        if let Reached::Node(Some(node)) = reached {
+            working.insert(&node.id, address);
+        }
+    }
+    working.extend(given.iter().filter_map(|found| Some((&*own_of(&found.members)?.id, &*found.addr))));
+    let advice = advice(&first.addr, members, &working);
+    let about = |(reached, address, member): &(Reached, String, Option<&Member>)| {
+        let (reason, certainty, fault) = match reached {
+            Reached::Nothing(why) => (UNREACHABLE, Certainty::Likely, why.clone()),
+            Reached::OtherCluster(id) => (WRONG, Certainty::Certain, format!("another cluster answers there, {id}")),
+            Reached::Node(Some(node)) if member.is_some_and(|member| member.listed.id != node.id) => {
+                (WRONG, Certainty::Certain, format!("another node answers there, {} ({})", node.name, node.id))
+            }
+            Reached::Node(_) => return None,
+        };
+        let what = format!("clients of Kafka at {} are told to use {address}, but {fault}", first.addr);
+        let finding = finding(reason, certainty, what, &*advice);
+        Some((address.clone(), Located { node: member.map(Member::shown), finding }))
+    };
+    tried.iter().filter_map(about).collect()
+}
+
+/// `working` has the addresses that lead from here to the nodes, by the ids of the nodes.
+fn advice(given: &str, members: &[Member], working: &BTreeMap<&str, &str>) -> String {
+    let members: Vec<&Server> = members.iter().filter(|it| it.is_member()).map(|it| &it.listed).collect();
+    let entry = |node: &&Server| format!("{}={}", node.name, working.get(&*node.id).unwrap_or(&"HOST:PORT"));
+    let list = members.iter().map(entry).collect::<Vec<_>>().join(",");
+    let set = match members.len() {
+        0 | 1 => format!("start the node with `--advertise-client-addr {given}`"),
+        _ => format!(
+            "start all nodes with `--advertise-client-addr {list}`, or with `--advertise-client-addr {given}` if this \
+             is a load balancer"
+        ),
+    };
+    format!(
+        "for clients on this machine, {set}. If the address is right, open the way to it, or look again after 10 \
+         seconds: the node may have just stopped. If other nodes do not reach it either, correct --advertise-host"
+    )
+}
+
+/// `None`: the broker stands for several nodes behind one address.
+fn member_of<'a>(broker: &Broker, members: &'a [Member]) -> Option<&'a Member> {
+    let is_it =
+        |member: &&Member| u64::from_str_radix(&member.listed.id, 16).is_ok_and(|id| broker_id(id) == broker.id);
+    members.iter().find(is_it).or(members.first().filter(|_| members.len() == 1))
+}
+
+/// A node that is down or not ready has a finding of its own.
+fn may_serve(member: &Member) -> bool {
+    match &member.own {
+        Ok(own) => own.not_ready.is_empty(),
+        Err(error) => error == status::UNREACHABLE && member.is_alive(),
+    }
+}
+
+fn address(broker: &Broker) -> String {
+    HostPort { host: broker.host.clone(), port: u16::try_from(broker.port).unwrap_or_default() }.to_string()
+}
+
+fn is_local(address: &str) -> bool {
+    address.parse::<HostPort>().is_ok_and(|address| is_loopback(&address.host))
+}
+
+async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
+    if !matches!(clock::timeout(ANSWER_MAX, resolve(address)).await, Ok(Ok(_))) {
+        return Reached::Nothing("this name does not resolve on this machine".to_owned());
+    }
+    match metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
+        Err(why) => return Reached::Nothing(format!("no broker answers this machine there: {why}")),
+        Ok(Some(other)) if other != cluster_id => return Reached::OtherCluster(other),
+        Ok(_) => {}
+    }
+    // No response of Kafka's protocol says which broker has sent it. The same port serves gRPC.
+    let node = async {
+        let client = Client::connect_with(address, Options { dialer: dialer.clone(), ..Options::default() }).ok()?;
+        own_of(&clock::timeout(ANSWER_MAX, client.members()).await.ok()?.ok()?).cloned().map(Box::new)
+    };
+    Reached::Node(node.await)
+}
+
+/// `None` if a broker is there and has no metadata, as a node without a leader.
+///
+/// # Errors
+/// Why no broker is there.
+async fn metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
+    let greeted = clock::timeout(ANSWER_MAX, async {
+        let mut connection = Connection::open(dialer, address).await?;
+        connection.call(&ApiVersionsRequest {}).await.map(|_| connection)
+    });
+    let greeted = greeted.await.map_err(|_| format!("no response within {ANSWER_MAX:?}"))?;
+    let mut connection = greeted.map_err(|error| error.to_string())?;
+    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
+    Ok(clock::timeout(ANSWER_MAX, connection.call(&request)).await.ok().and_then(Result::ok))
+}
