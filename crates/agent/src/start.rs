@@ -206,7 +206,7 @@ fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &
         gossip_addr,
         cluster_id,
         joining: !data_dir.was_member(),
-        founder: config.bootstrap || config.bootstrap_expect.first() == Some(&config.node_name),
+        founder: config.may_begin(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         level: config.level.0,
         cluster_level: FeatureLevel::FIRST.0,
