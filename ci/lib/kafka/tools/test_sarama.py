@@ -1,0 +1,29 @@
+"""Sarama, the client for Go, from Debian's package."""
+
+import os
+
+from common import cluster, new_name, new_topic
+from lines import HERE, SCRATCH, Case, example, run
+
+GO = os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
+PROGRAM = SCRATCH / "lines"
+
+
+class Sarama(Case):
+    @classmethod
+    def setUpClass(cls):
+        run("go", "build", "-o", PROGRAM, HERE / "lines.go", env=GO)
+
+    def test_sarama_writes_and_reads_with_each_codec(self):
+        self.check_each_codec(PROGRAM)
+
+    def test_the_default_version_of_sarama_is_refused(self):
+        with self.assertRaisesRegex(RuntimeError, "version of API is not supported"):
+            run(PROGRAM, "write", cluster().brokers, new_topic(), "none", input=b"a\n", env={"DEFAULT_VERSION": "yes"})
+
+    def test_the_example_of_the_documentation_writes_its_record(self):
+        topic, source = new_name(), SCRATCH / "example.go"
+        imports = 'import ("fmt"; "log"; "github.com/Shopify/sarama")'
+        source.write_text(f"package main\n{imports}\nfunc main() {{\n{example('go', topic)}}}\n")
+        self.assertEqual(run("go", "run", source, env=GO), [b"0 0 <nil>"])
+        self.assertEqual(cluster().seedlog("consume", "-t", topic), b"hello\n")
