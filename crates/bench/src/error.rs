@@ -27,7 +27,7 @@ pub enum BenchError {
     #[error("NATS said {0:?}")]
     Nats(String),
     #[error("{} has no line {line}", path.display())]
-    NoMarker { path: PathBuf, line: &'static str },
+    NoMarker { path: PathBuf, line: String },
     #[error("Redis answered {0:?}")]
     Redis(String),
 }

@@ -45,6 +45,12 @@ impl Machine {
         })
     }
 
+    /// The first line above a table, without its full stop.
+    pub fn summary(&self) -> String {
+        let Machine { cpu, cpus, file_system, seedlog, load: [before, after], .. } = self;
+        format!("{cpu}, {cpus} processors; {file_system}; load {before} before, {after} after; seedlog {seedlog}")
+    }
+
     pub fn look_again(&mut self) {
         self.load[1] = load();
     }

@@ -16,10 +16,12 @@ mod echo_server;
 mod error;
 mod etcd_client;
 mod figures;
+mod kafka;
 mod large;
 mod machine;
 mod nats_client;
 mod nats_wire;
+mod page;
 mod peers;
 mod points;
 mod process;
@@ -29,6 +31,7 @@ mod rounds;
 mod table;
 mod topics;
 mod topics_client;
+mod waiting_tail;
 
 use args::{Cli, Command};
 use clap::Parser;
@@ -40,6 +43,7 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(args) => rounds::run(&args),
         Command::Peers(args) => peers::run(&args),
+        Command::Kafka(args) => kafka::run(&args),
         Command::Topics(args) => topics::run(&args),
         Command::Quick(args) => quick::run(&args),
         Command::Acl => acl::run(),
@@ -48,6 +52,7 @@ fn main() -> ExitCode {
         Command::EtcdClient(args) => etcd_client::run(&args).and_then(print),
         Command::NatsClient(args) => nats_client::run(&args).and_then(print),
         Command::RedisClient(args) => redis_client::run(&args).and_then(print),
+        Command::WaitingTail(args) => waiting_tail::run(&args).and_then(print),
         Command::Disk(args) => disk::run(&args).and_then(print),
     };
     done.unwrap_or_else(|error| {

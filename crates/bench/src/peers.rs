@@ -23,6 +23,8 @@ pub type Round = BTreeMap<Point, Figures>;
 
 const SIZES: [u32; 2] = [1024, 100];
 const IN_FLIGHT: [u32; 4] = [1, 64, 256, 1024];
+/// The producer fills its batches only with so many records in flight. The systems of its aims get as many.
+const MOST_IN_FLIGHT: (u32, [What; 3]) = (4096, [What::SeedlogProducer, What::Etcd, What::NatsR3]);
 
 #[derive(Serialize)]
 struct Raw<'a> {
@@ -57,7 +59,7 @@ pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
     let text = page::page(&machine, &found, args, &rounds, &aims, &left_out);
     print!("{text}");
     if let Some(path) = &args.page {
-        page::put(path, &text)?;
+        crate::page::put(path, "peers", &text)?;
     }
     if let Some(path) = &args.json {
         let raw = Raw { machine: &machine, rounds: rounds.iter().map(labelled).collect(), aims: &aims };
@@ -86,6 +88,8 @@ fn measure(
     let mut running = Running::start(programs, found, fresh.path())?;
     let mut measured = Round::new();
     let writes = IN_FLIGHT.iter().flat_map(|many| turned(&What::WRITES, round).map(|what| (Some(*many), what)));
+    let (most, with_most) = &MOST_IN_FLIGHT;
+    let writes = writes.chain(turned(with_most, round).map(|what| (Some(*most), what)));
     let tails = turned(&What::TAILS, round).map(|what| (None, what));
     for (in_flight, what) in writes.chain(tails) {
         let point = Point { size, in_flight, what };

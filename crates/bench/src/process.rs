@@ -73,6 +73,23 @@ impl Server {
         })
     }
 
+    /// Starts `seedlog dev --nodes 3`. The address of the result is the leader's.
+    pub fn cluster(programs: &Programs, dir: &Path) -> Result<Server, BenchError> {
+        // The gRPC ports are ten apart, each followed by the port of gossip. The HTTP ports are consecutive.
+        let rpc_port = free_ports(&[0, 1, 10, 11, 20, 21])?;
+        let http_port = free_ports(&[0, 1, 2])?;
+        let mut command = Command::new(&programs.seedlog);
+        command.args(["dev", "--nodes", "3", "--rpc-port", &rpc_port.to_string(), "--log", "warn"]);
+        command.args(["--http-addr", &format!("127.0.0.1:{http_port}"), "--output", "json", "--data-dir"]).arg(dir);
+        Server::start(command, "seedlog dev --nodes 3", |line| {
+            let ready: serde_json::Value = serde_json::from_str(line).ok()?;
+            let nodes = ready["nodes"].as_array()?;
+            let leader = nodes.iter().find(|node| node["name"] == ready["leader"])?;
+            let pids = nodes.iter().filter_map(|node| u32::try_from(node["pid"].as_u64()?).ok()).collect();
+            Some(Ready { addr: leader["rpc_addr"].as_str()?.to_owned(), pids })
+        })
+    }
+
     /// Starts Redis with an append-only file that is synced before each answer, and without snapshots.
     pub fn redis(program: &Path, dir: &Path) -> Result<Server, BenchError> {
         // Redis cannot choose a free port itself.
@@ -217,13 +234,17 @@ pub fn measured(servers: &[Server], client: &mut Command) -> Result<Figures, Ben
 
 /// The processor time of a process, user and system.
 fn cpu(pid: u32) -> Option<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The fields after the name, which may contain anything: the first is the state, the twelfth the user time.
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let ticks: u64 = fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?;
-    // SAFETY: asks for a number and changes nothing.
-    let per_second = u64::try_from(unsafe { libc::sysconf(libc::_SC_CLK_TCK) }).ok().filter(|hz| *hz > 0)?;
-    Some(Duration::from_nanos(ticks * (1_000_000_000 / per_second)))
+    let mut id = 0;
+    // SAFETY: the call only fills in `id`.
+    (unsafe { libc::clock_getcpuclockid(pid.try_into().ok()?, &mut id) } == 0).then(|| clock(id))?
+}
+
+/// The time of a clock of the system. `None` if there is no such clock.
+pub fn clock(id: libc::clockid_t) -> Option<Duration> {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the call only fills in `time`.
+    let is_read = unsafe { libc::clock_gettime(id, &mut time) } == 0;
+    is_read.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
 #[cfg(target_os = "linux")]
@@ -259,6 +280,17 @@ pub fn free_ports(distances: &[u16]) -> Result<u16, BenchError> {
         }
     }
     Err(io("free ports on 127.0.0.1")(failed.unwrap_or_else(|| std::io::ErrorKind::AddrInUse.into())))
+}
+
+/// Runs a program to its end.
+pub fn succeeded(command: &mut Command) -> Result<(), BenchError> {
+    let program = format!("{command:?}");
+    let output = command.output().map_err(|error| BenchError::Start { program: program.clone(), error })?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
+    Err(BenchError::Ended { program, status: output.status.to_string(), stderr })
 }
 
 /// Runs a client to its end and returns its figures.

@@ -3,7 +3,7 @@
 
 use crate::args::{Quick, Shape};
 use crate::error::{BenchError, io};
-use crate::process::{Programs, Server, finished, seedlog_bench};
+use crate::process::{Programs, Server, finished, seedlog_bench, succeeded};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -101,16 +101,6 @@ fn client(programs: &Programs, addr: &str, load: &Load, records: u32) -> Command
         command.args(["--batch", &load.batch.to_string()]);
     }
     command
-}
-
-fn succeeded(command: &mut Command) -> Result<(), BenchError> {
-    let program = format!("{command:?}");
-    let output = command.output().map_err(|error| BenchError::Start { program: program.clone(), error })?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
-    Err(BenchError::Ended { program, status: output.status.to_string(), stderr })
 }
 
 /// The number of instructions in a dump of callgrind.

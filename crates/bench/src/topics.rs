@@ -5,8 +5,8 @@ use crate::args::{Shape, Topics};
 use crate::error::{BenchError, io};
 use crate::machine::Machine;
 use crate::process::{Load, Programs, Server};
-use crate::table;
 use crate::topics_client::TopicsClient;
+use crate::{page, table};
 use std::process::ExitCode;
 use tempfile::TempDir;
 
@@ -32,10 +32,12 @@ pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
         rounds.waiting_tails()?;
     }
     machine.look_again();
-    let Machine { cpu, cpus, file_system, seedlog, load: [before, after], .. } = machine;
-    println!("{cpu}, {cpus} processors; {file_system}; load {before} before, {after} after; seedlog {seedlog}");
-    println!("{} rounds; medians, in brackets least and most\n", args.rounds);
-    print!("{}", table::aims(&rounds.aims));
+    let (machine, table) = (machine.summary(), table::aims(&rounds.aims));
+    let text = format!("{machine}.\n{} rounds; medians, in brackets least and most.\n\n{table}", args.rounds);
+    print!("{text}");
+    if let Some(path) = &args.page {
+        page::put(path, "topics", &text)?;
+    }
     let missed = rounds.aims.iter().any(|aim| !aim.is_met());
     Ok(if args.strict && missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }

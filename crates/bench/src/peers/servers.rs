@@ -5,7 +5,7 @@ use crate::args::Shape;
 use crate::error::{BenchError, io};
 use crate::figures::Figures;
 use crate::machine::{in_path, said};
-use crate::process::{Load, Programs, Ready, Server, finished, free_ports, measured};
+use crate::process::{Load, Programs, Server, finished, free_ports, measured};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -105,7 +105,7 @@ impl Running {
             Some(program) => vec![Server::redis(program, &made("redis")?)?],
             None => Vec::new(),
         };
-        let seedlog = cluster(programs, &made("seedlog")?)?;
+        let seedlog = Server::cluster(programs, &made("seedlog")?)?;
         Ok(Running { seedlog: vec![seedlog], etcd: etcd_nodes, nats: nats_nodes, nats_synced, redis })
     }
 
@@ -159,23 +159,6 @@ impl Running {
     pub fn stop(mut self) -> Result<(), BenchError> {
         self.seedlog.drain(..).try_for_each(Server::terminate)
     }
-}
-
-/// Starts `seedlog dev --nodes 3`. The address of the result is the leader's.
-fn cluster(programs: &Programs, dir: &Path) -> Result<Server, BenchError> {
-    // The gRPC ports are ten apart, each followed by the port of gossip. The HTTP ports are consecutive.
-    let rpc_port = free_ports(&[0, 1, 10, 11, 20, 21])?;
-    let http_port = free_ports(&[0, 1, 2])?;
-    let mut command = Command::new(&programs.seedlog);
-    command.args(["dev", "--nodes", &NODES.to_string(), "--rpc-port", &rpc_port.to_string(), "--log", "warn"]);
-    command.args(["--http-addr", &format!("127.0.0.1:{http_port}"), "--output", "json", "--data-dir"]).arg(dir);
-    Server::start(command, "seedlog dev --nodes 3", |line| {
-        let ready: serde_json::Value = serde_json::from_str(line).ok()?;
-        let nodes = ready["nodes"].as_array()?;
-        let leader = nodes.iter().find(|node| node["name"] == ready["leader"])?;
-        let pids = nodes.iter().filter_map(|node| u32::try_from(node["pid"].as_u64()?).ok()).collect();
-        Some(Ready { addr: leader["rpc_addr"].as_str()?.to_owned(), pids })
-    })
 }
 
 fn etcd(program: &Path, dir: &Path) -> Result<Vec<Server>, BenchError> {
