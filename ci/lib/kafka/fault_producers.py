@@ -1,6 +1,7 @@
 """The idempotent producers of faults.py. Each is a process, and writes its records in bursts until it is stopped.
 
-Record N of a producer has the value `NAME N`, and goes to the partition N % PARTITIONS.
+Record N of a producer has the value `NAME N`, and goes to the partition N % PARTITIONS. The batches are small, so that
+a burst puts several requests for each partition in flight.
 """
 
 import asyncio
@@ -62,7 +63,7 @@ def with_confluent(own: Producer) -> None:
     client = confluent_kafka.Producer({
         "bootstrap.servers": own.brokers, "enable.idempotence": True, "max.in.flight": 5, "log_level": 2,
         "request.timeout.ms": REQUEST_TIMEOUT_MS, "socket.timeout.ms": REQUEST_TIMEOUT_MS,
-        "socket.connection.setup.timeout.ms": REQUEST_TIMEOUT_MS,
+        "socket.connection.setup.timeout.ms": REQUEST_TIMEOUT_MS, "batch.num.messages": 150,
         "error_cb": lambda error: error.fatal() and own.errors.append(repr(error)),
         "on_delivery": lambda error, it: own.report(int(it.value().split()[1]), it.offset(), error),
     })  # fmt: skip
@@ -78,7 +79,7 @@ def with_confluent(own: Producer) -> None:
 def with_kafka_python(own: Producer) -> None:
     client = kafka.KafkaProducer(
         bootstrap_servers=own.brokers.split(","), enable_idempotence=True, max_in_flight_requests_per_connection=5,
-        request_timeout_ms=REQUEST_TIMEOUT_MS, batch_size=1024, linger_ms=5,
+        request_timeout_ms=REQUEST_TIMEOUT_MS, batch_size=256, linger_ms=5,
     )  # fmt: skip
     for burst in own.bursts():
         for number, value in burst:
