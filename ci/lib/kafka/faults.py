@@ -85,7 +85,7 @@ def cause_faults(cluster: Cluster, producers: list[Producer]) -> None:
     for number, (fault, length) in enumerate(FAULTS, 1):
         # Each fault comes at another part of the records.
         for it in producers:
-            until(f"{it.name} writes", lambda: it.answered.value >= it.share * (number - 0.5) / len(FAULTS))
+            until(f"{it.name} writes", lambda: it.answered.value >= it.share * (number - 0.5) / len(FAULTS), 300)
         leader = cluster.wait_until_ready()
         others = [node for node in cluster.nodes if node is not leader]
         wait_for_writes(producers)
