@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -63,6 +64,13 @@ ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t at) {
     return syscall(SYS_pwrite64, file, bytes, length, at);
 }
 ssize_t pwrite(int file, const void *bytes, size_t length, off_t at) { return pwrite64(file, bytes, length, at); }
+
+ssize_t pwritev(int file, const struct iovec *parts, int count, off_t at) {
+    size_t length = 0;
+    for (int part = 0; part < count; part++) length += parts[part].iov_len;
+    save(file, at, length);
+    return syscall(SYS_pwritev, file, parts, count, at, 0L);
+}
 
 int ftruncate64(int file, off64_t size) {
     save(file, size, UINT64_MAX);

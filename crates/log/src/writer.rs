@@ -5,7 +5,7 @@
 
 use crate::config::Config;
 use crate::error::WriteError;
-use crate::segment::encode::{self, Place};
+use crate::segment::encode::{self, Encoded, Place};
 use crate::segment::files::{Segment, mark_closed};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, padded};
 use crate::segments::Segments;
@@ -185,10 +185,10 @@ impl Writer {
         };
         // After an error, `fold` is somewhere inside the batch. This does no harm, because the writer stops after an
         // error.
-        let (bytes, rows) = encode::batch(&place, &mut self.fold, entries)?;
+        let Encoded { parts, length, rows } = encode::batch(&place, &mut self.fold, entries)?;
         let store = &self.active;
-        let end = self.end + bytes.len() as u64;
-        if self.config.prewrite_bytes > 0 && end > self.allocated && bytes.len() <= PREWRITE_BATCH_BYTES_MAX {
+        let end = self.end + length as u64;
+        if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX {
             let ahead = (end + self.config.prewrite_bytes).min(self.config.segment_bytes_max.max(end));
             match store.file.allocate(ahead) {
                 Ok(()) => self.allocated = ahead,
@@ -197,7 +197,7 @@ impl Writer {
                 Err(error) => return Err(io_at("write zeros to", &store.store_path)(error)),
             }
         }
-        store.file.write_all_at(&bytes, self.end).map_err(io_at("write", &store.store_path))?;
+        store.file.write_all_parts_at(&parts, self.end).map_err(io_at("write", &store.store_path))?;
         let written = store.written();
         for (at, row) in rows.iter().enumerate() {
             store.index.put(written + at as u32, *row);

@@ -27,6 +27,17 @@ contract! {
         read a 0 11            -> Jello,world
         length a               -> 11"
 
+    parts_are_written_in_their_order_however_many_they_are: "
+        create a               -> ok
+        write-parts a 2 ab||c 1 -> ok
+        read a 0 9             -> ..abc
+        write-parts a 0 x|yz 1500 -> ok
+        length a               -> 4500
+        read a 1534 4          -> yzxy
+        read a 4496 9          -> zxyz
+        write-parts a 9000 | 1 -> ok
+        length a               -> 4500"
+
     a_read_at_the_end_is_short_and_past_it_is_empty: "
         create a               -> ok
         read a 0 4             ->
@@ -306,6 +317,11 @@ impl World<'_> {
             ["read-only", at] => self.open(path(at), name, OpenMode::Read),
             ["write", file, at, text] => {
                 Ok(self.files[*file].write_at(text.as_bytes(), number(at) as u64)?.to_string())
+            }
+            ["write-parts", file, at, parts, times] => {
+                let parts = parts.split('|').map(|part| bytes::Bytes::from(part.to_owned()));
+                let parts: Vec<_> = std::iter::repeat_n(parts, number(times)).flatten().collect();
+                self.files[*file].write_all_parts_at(&parts, number(at) as u64).map(|()| "ok".to_owned())
             }
             ["write-nothing", file, at] => Ok(self.files[*file].write_at(&[], number(at) as u64)?.to_string()),
             ["read", file, at, count] => {

@@ -112,6 +112,7 @@ fn an_age_limit_removes_the_records_of_a_quiet_log() {
 const QUOTA: &str = r#"
 #include <errno.h>
 #include <ftw.h>
+#include <sys/uio.h>
 
 static __thread long used;
 
@@ -130,6 +131,14 @@ static int exceeds(int file, long end) {
 
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t at) {
     if (!exceeds(file, at + count)) return syscall(SYS_pwrite64, file, bytes, count, at);
+    errno = EDQUOT;
+    return -1;
+}
+
+ssize_t pwritev(int file, const struct iovec *parts, int count, off_t at) {
+    off_t end = at;
+    for (int part = 0; part < count; part++) end += parts[part].iov_len;
+    if (!exceeds(file, end)) return syscall(SYS_pwritev, file, parts, count, at, 0L);
     errno = EDQUOT;
     return -1;
 }

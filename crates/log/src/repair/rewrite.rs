@@ -3,7 +3,7 @@
 use crate::atomic_file;
 use crate::error::OpenError;
 use crate::repair::salvage::Salvage;
-use crate::segment::encode::{self, Place};
+use crate::segment::encode::{self, Encoded, Place};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader, crc32c};
 use crate::segment::index::Row;
 use crate::segment::name::path;
@@ -92,16 +92,16 @@ impl StoreRewrite<'_> {
             let first = entries.first().map_or(index, |entry| entry.id.index);
             let mut fold_before = fold.clone();
             let bad = |_| bad_copy(store, first..index, "they do not follow the entries before them");
-            let (bytes, rows) = encode::batch(&place, &mut fold, &entries).map_err(bad)?;
+            let Encoded { parts, length, rows } = encode::batch(&place, &mut fold, &entries).map_err(bad)?;
             all_rows.extend(rows);
             self.check(&mut fold_before, &entries, store)?;
-            file.write_all_at(&bytes, place.position).map_err(io)?;
-            place.position += bytes.len() as u64;
+            file.write_all_parts_at(&parts, place.position).map_err(io)?;
+            place.position += length as u64;
             place.number += 1;
         }
         // This seal makes damage in the last batch detectable.
-        let (seal, _) = encode::batch(&place, &mut fold, &[]).expect("an empty batch always fits");
-        file.write_all_at(&seal, place.position).map_err(io)?;
+        let seal = encode::batch(&place, &mut fold, &[]).expect("an empty batch always fits");
+        file.write_all_parts_at(&seal.parts, place.position).map_err(io)?;
         Ok((fold, all_rows))
     }
 

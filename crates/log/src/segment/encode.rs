@@ -7,6 +7,19 @@ use crate::segment::format::{
 use crate::segment::index::Row;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::Entry;
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+/// From this length on, a payload is a part of its own. A copy of a shorter one costs less than a further part.
+const SHARED_FROM_BYTES: usize = 4 << 10;
+
+/// A batch, ready to be written.
+pub(crate) struct Encoded {
+    /// The bytes of the batch, in their order.
+    pub parts: Vec<Bytes>,
+    /// The length of all parts together.
+    pub length: usize,
+    pub rows: Vec<Row>,
+}
 
 /// The position of the batch, and fields of its header.
 pub(crate) struct Place {
@@ -17,22 +30,27 @@ pub(crate) struct Place {
     pub committed: Option<u64>,
 }
 
-/// The bytes of the batch and its index rows. Applies the entries to `fold`, which provides their offsets, record
-/// counts and append times.
+/// Also applies the entries to `fold`, which provides their offsets, record counts and append times.
 ///
 /// # Errors
 /// If an entry does not follow the previous one, is too large, or does not decode. `fold` then contains a part of the
 /// batch.
-pub(crate) fn batch(
-    place: &Place,
-    fold: &mut Checkpoint,
-    entries: &[Entry],
-) -> Result<(Vec<u8>, Vec<Row>), WriteError> {
-    let first_index = fold.next_index();
-    let mut rows = Vec::with_capacity(entries.len());
-    let frames = entries.iter().map(|entry| FRAME_HEADER_BYTES + padded(entry.payload.len()));
-    let mut bytes = Vec::with_capacity(BATCH_HEADER_BYTES + frames.sum::<usize>());
-    bytes.resize(BATCH_HEADER_BYTES, 0);
+pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> Result<Encoded, WriteError> {
+    let frame_bytes = |entry: &Entry| FRAME_HEADER_BYTES + padded(entry.payload.len());
+    let is_shared = |entry: &&Entry| entry.payload.len() >= SHARED_FROM_BYTES;
+    let frames: usize = entries.iter().map(frame_bytes).sum();
+    let shared: usize = entries.iter().filter(is_shared).map(|entry| entry.payload.len()).sum();
+    let header = BatchHeader {
+        length: frames as u32,
+        number: place.number,
+        committed: place.committed,
+        first_index: fold.next_index(),
+        count: entries.len() as u32,
+    };
+    let mut bytes = BytesMut::with_capacity(BATCH_HEADER_BYTES + frames - shared);
+    bytes.put_slice(&header.encode(place.salt, place.position));
+    let (mut parts, mut rows) = (Vec::new(), Vec::with_capacity(entries.len()));
+    let mut position = place.position + BATCH_HEADER_BYTES as u64;
     for entry in entries {
         let follows = entry.id.index == fold.next_index() && fold.last.is_none_or(|l| l.term <= entry.id.term);
         if !follows {
@@ -43,7 +61,6 @@ pub(crate) fn batch(
             return Err(WriteError::TooLarge { id: entry.id, bytes, max: PAYLOAD_BYTES_MAX });
         }
         let step = fold.state.decide(entry).map_err(|error| WriteError::Payload { id: entry.id, error })?;
-        let position = place.position + bytes.len() as u64;
         let header = FrameHeader {
             kind: entry.kind,
             payload_length: entry.payload.len() as u32,
@@ -55,17 +72,15 @@ pub(crate) fn batch(
         };
         fold.apply_step(entry, step);
         rows.push(Row::new(position, header.placement));
-        bytes.extend_from_slice(&header.encode(place.salt, position));
-        bytes.extend_from_slice(&entry.payload);
-        bytes.resize(padded(bytes.len()), 0);
+        bytes.put_slice(&header.encode(place.salt, position));
+        if is_shared(&entry) {
+            parts.extend([bytes.split().freeze(), Bytes::clone(&entry.payload)]);
+        } else {
+            bytes.put_slice(&entry.payload);
+        }
+        bytes.put_bytes(0, padded(entry.payload.len()) - entry.payload.len());
+        position += frame_bytes(entry) as u64;
     }
-    let header = BatchHeader {
-        length: (bytes.len() - BATCH_HEADER_BYTES) as u32,
-        number: place.number,
-        committed: place.committed,
-        first_index,
-        count: entries.len() as u32,
-    };
-    bytes[..BATCH_HEADER_BYTES].copy_from_slice(&header.encode(place.salt, place.position));
-    Ok((bytes, rows))
+    parts.push(bytes.freeze());
+    Ok(Encoded { parts, length: BATCH_HEADER_BYTES + frames, rows })
 }

@@ -3,7 +3,8 @@
 //! All calls block, so callers run them inside [`crate::blocking`]. There are two implementations, [`RealDisk`] and
 //! [`SimDisk`], which pass the same tests (`tests/disk_contract.rs`).
 
-use std::io;
+use bytes::Bytes;
+use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -89,6 +90,10 @@ pub trait File: Send + Sync + 'static {
     /// Writes at least one and at most `buf.len()` bytes, and returns how many. Extends the file if necessary; a gap
     /// reads as zeros.
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize>;
+    /// As [`File::write_at`], for the bytes of all `parts` in their order. The real disk does not copy them together.
+    fn write_parts_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<usize> {
+        self.write_at(&parts.iter().map(|part| &**part).collect::<Vec<_>>().concat(), position)
+    }
     /// fdatasync: when this returns `Ok`, the file's bytes and length are durable. After an error, unsynced data may
     /// never become durable, so do not retry.
     fn sync_data(&self) -> io::Result<()>;
@@ -127,6 +132,22 @@ pub trait File: Send + Sync + 'static {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 n => {
                     buf = &buf[n..];
+                    position += n as u64;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`File::write_all_at`], for the bytes of all `parts` in their order.
+    fn write_all_parts_at(&self, parts: &[Bytes], mut position: u64) -> io::Result<()> {
+        let mut parts: Vec<_> = parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
+        let mut rest = &mut parts[..];
+        while !rest.is_empty() {
+            match self.write_parts_at(rest, position)? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                n => {
+                    IoSlice::advance_slices(&mut rest, n);
                     position += n as u64;
                 }
             }

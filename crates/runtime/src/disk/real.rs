@@ -233,6 +233,19 @@ impl File for RealFile {
         uninterrupted(|| self.file.write_at(buf, position)).map_err(|error| named("write", &self.path, error))
     }
 
+    #[cfg(target_os = "linux")]
+    fn write_parts_at(&self, parts: &[io::IoSlice<'_>], position: u64) -> io::Result<usize> {
+        use std::os::fd::AsRawFd as _;
+        let count = parts.len().min(libc::UIO_MAXIOV as usize) as libc::c_int;
+        let write = || {
+            let position = position.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
+            // SAFETY: an `IoSlice` has the layout of an `iovec`, and the call reads the first `count` of them.
+            let written = unsafe { libc::pwritev(self.file.as_raw_fd(), parts.as_ptr().cast(), count, position) };
+            usize::try_from(written).map_err(|_| io::Error::last_os_error())
+        };
+        uninterrupted(write).map_err(|error| named("write", &self.path, error))
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data().map_err(|error| named("sync", &self.path, error))
     }

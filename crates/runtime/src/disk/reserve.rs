@@ -138,6 +138,10 @@ impl File for ReservingFile {
         self.disk.with_space(|| self.file.write_at(buf, position))
     }
 
+    fn write_parts_at(&self, parts: &[io::IoSlice<'_>], position: u64) -> io::Result<usize> {
+        self.disk.with_space(|| self.file.write_parts_at(parts, position))
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.with_space(|| self.file.set_len(len))
     }
