@@ -3,6 +3,7 @@
 use crate::api::with_apis;
 use crate::error_code::CODES;
 use crate::{BadMessage, Batches, Decoder, ELEMENTS_MAX, Wire, fuzzing, messages};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages as reference;
@@ -67,6 +68,12 @@ proptest! {
     fn hostile_bytes_cause_no_panic(head: [u8; 2], rest in vec(prop_oneof![6 => 0..1_u8, 2 => 1..3_u8, 1 => 0_u8..], 0..99)) {
         fuzzing::message(&[&head[..], &rest].concat());
     }
+}
+
+#[test]
+fn the_kept_inputs_still_pass() {
+    let corpus = include_str!("../../fuzz/corpus/kafka.base64");
+    corpus.lines().for_each(|line| fuzzing::message(&BASE64_STANDARD.decode(line).unwrap()));
 }
 
 #[test]

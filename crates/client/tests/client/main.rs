@@ -2,6 +2,8 @@
 
 mod cluster;
 mod cluster_producer;
+#[cfg(not(madsim))]
+mod kafka;
 mod memory_admin;
 mod memory_log;
 mod produce;

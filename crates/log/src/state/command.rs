@@ -99,8 +99,8 @@ mod tests {
     fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
         let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
         for (command, bytes) in [
-            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0][..]),
-            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0]),
+            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0, 0][..]),
+            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0, 0]),
             (Command::DeleteTopic { topic: 9 }, &[2, 9]),
             (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
             (

@@ -159,6 +159,7 @@ mod tests {
     #[test]
     fn sequences_wrap_and_a_batch_across_the_wrap_is_appended_once() {
         let (mut producers, last) = (Producers::default(), ProducerSequence::SEQUENCE_MAX);
+        producers.note(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
         producers.note(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
         assert_eq!(producers.check(at(1, 3), 0, 1), Ok(None));
         assert_eq!(producers.check(at(1, last - 1), 0, 5), Ok(Some(70)));

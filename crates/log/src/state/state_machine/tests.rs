@@ -134,6 +134,16 @@ fn a_producer_is_registered_once_and_starts_at_sequence_0_in_each_partition() {
 }
 
 #[test]
+fn a_kafka_client_starts_at_any_sequence_only_where_the_fold_has_lost_track_of_it() {
+    check("r@7:2* r@7:2* r@9:1* r@11:1* r@3:1*", "at0 again0 at2 gap>10 gap>10");
+    check("p@1:1* p@0:1* p@2:1*", "gap>0 at0 gap>1");
+    // The fold has learnt the id from a batch, and may have forgotten its earlier ones in each partition.
+    check("new-a1 r@7:1* r@4:1/1 r@4:1*/1", "/1 at0 ProducerForgotten at0");
+    // The client does not know that the topic was created again.
+    check("new-a1 p@0:1/1 delete/1 new-a1 q@1:1*/2 p@1:1/2 p@1:1*/2 p@1:1*", "/1 at0 /1 /2 gap>0 gap>0 at0 gap>0");
+}
+
+#[test]
 fn a_higher_epoch_starts_at_0_and_ends_the_lower_one_only_in_its_partition() {
     check("new-a1 p@0:1 p@0:1/1 p@1:1^1 p@0:1^1 p@1:1 p@1:1/1", "/1 at0 at0 gap>0 at1 EpochTooOld at1");
 }

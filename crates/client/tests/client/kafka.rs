@@ -1,0 +1,185 @@
+//! What a real node answers to Kafka requests that no well-behaved client sends, and to hostile bytes. `ci/steps/kafka`
+//! runs real clients.
+
+use seedlog_agent::{Agent, Config};
+use seedlog_client::ProducerSequence;
+use seedlog_client::kafka::messages::{
+    ByTopic, EARLIEST, FetchPartition, FetchRequest, FetchedPartition, InitProducerIdRequest, LATEST,
+    ListOffsetsRequest, MetadataRequest, OffsetQuery, ProduceOptions, ProducePartition, ProduceRequest,
+};
+use seedlog_client::kafka::{Connection, ErrorCode};
+use seedlog_kafka::request_frame;
+use seedlog_records::{Batch, Builder, Compression};
+use seedlog_runtime::clock;
+use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::rpc::Dialer;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Runs `test` with a connection to a new node, and the node's address. A segment has four entries.
+async fn with_node(test: impl AsyncFnOnce(Connection, &str)) {
+    let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
+    config.log.index_rows_max = 4;
+    let node = Agent::start(config, Arc::new(SimDisk::new(1))).await.unwrap();
+    node.node().monitor().ready().await.unwrap();
+    let address = node.rpc_addr().to_string();
+    clock::timeout(Duration::from_secs(60), test(connect(&address).await, &address)).await.expect("the test ends");
+    node.shutdown().await;
+}
+
+async fn connect(address: &str) -> Connection {
+    Connection::open(&Dialer::default(), address).await.unwrap()
+}
+
+fn of_default<P>(partition: P) -> Vec<ByTopic<P>> {
+    vec![ByTopic { name: "default".into(), partitions: vec![partition] }]
+}
+
+fn write(batch: impl AsRef<[u8]>) -> ProduceRequest {
+    let topics = of_default(ProducePartition { partition: 0, batch: batch.as_ref().to_vec().into() });
+    ProduceRequest { topics, ..ProduceRequest::default() }
+}
+
+fn numbered(id: u64, epoch: u16, sequence: u32, count: usize) -> ProduceRequest {
+    write(Batch::from_iter(vec!["x"; count]).with_producer(Some(ProducerSequence { id, epoch, sequence })).bytes())
+}
+
+/// The offset in the next response.
+async fn produced(connection: &mut Connection) -> Result<i64, ErrorCode> {
+    let answer = connection.receive::<ProduceRequest>().await.unwrap().topics.remove(0).partitions.remove(0);
+    if answer.error == ErrorCode::NONE { Ok(answer.base_offset) } else { Err(answer.error) }
+}
+
+async fn produce(connection: &mut Connection, request: &ProduceRequest) -> Result<i64, ErrorCode> {
+    connection.send(request).await.unwrap();
+    produced(connection).await
+}
+
+async fn offset_at(connection: &mut Connection, timestamp: i64) -> (i64, i64) {
+    let topics = of_default(OffsetQuery { timestamp, ..OffsetQuery::default() });
+    let response = connection.call(&ListOffsetsRequest { topics, ..ListOffsetsRequest::default() }).await.unwrap();
+    let listed = &response.topics[0].partitions[0];
+    assert_eq!(listed.error, ErrorCode::NONE);
+    (listed.offset, listed.timestamp)
+}
+
+fn fetch(offset: i64, max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
+    let topics = of_default(FetchPartition { offset, max_bytes, ..FetchPartition::default() });
+    FetchRequest { topics, max_bytes, max_wait_ms, min_bytes: 1, ..FetchRequest::default() }
+}
+
+async fn fetched(connection: &mut Connection) -> FetchedPartition {
+    connection.receive::<FetchRequest>().await.unwrap().topics.remove(0).partitions.remove(0)
+}
+
+#[tokio::test]
+async fn each_sequence_of_an_idempotent_producer_gets_the_answer_of_kafka() {
+    with_node(async |mut connection, _| {
+        let id = connection.call(&InitProducerIdRequest::default()).await.unwrap().producer_id.cast_unsigned();
+        let out_of_order = Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let appended = (0..6).map(|nth| (0, 2 * nth, 2, Ok(2 * i64::from(nth))));
+        for (epoch, sequence, count, wanted) in [(0, 1, 1, out_of_order)].into_iter().chain(appended).chain([
+            (0, 2, 2, Ok(2)),
+            (0, 0, 2, Err(ErrorCode::DUPLICATE_SEQUENCE_NUMBER)),
+            (0, 11, 2, out_of_order),
+            (0, 13, 1, out_of_order),
+            (1, 1, 1, out_of_order),
+            (1, 0, 1, Ok(12)),
+            (0, 12, 1, Err(ErrorCode::INVALID_PRODUCER_EPOCH)),
+        ]) {
+            let answer = produce(&mut connection, &numbered(id, epoch, sequence, count)).await;
+            assert_eq!(answer, wanted, "epoch {epoch}, sequence {sequence}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_second_batch_of_an_unknown_producer_is_not_appended_after_its_first_one_failed() {
+    with_node(async |mut connection, address| {
+        let (last, mut damaged) = (ProducerSequence::SEQUENCE_MAX, numbered(7, 0, 0, 1));
+        damaged.topics[0].partitions[0].batch.truncate(65);
+        for request in [damaged, numbered(7, 0, 1, 1)] {
+            connection.send(&request).await.unwrap();
+        }
+        assert_eq!(produced(&mut connection).await, Err(ErrorCode::INVALID_RECORD));
+        assert_eq!(produced(&mut connection).await, Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        assert!(connection.receive::<ProduceRequest>().await.is_err());
+
+        let mut connection = connect(address).await;
+        for request in [numbered(7, 0, last, 2), numbered(7, 0, 1, 1), numbered(7, 0, last, 2)] {
+            connection.send(&request).await.unwrap();
+        }
+        for offset in [0, 2, 0] {
+            assert_eq!(produced(&mut connection).await, Ok(offset));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_timestamp_finds_the_first_record_that_is_not_older_in_any_segment() {
+    with_node(async |mut connection, _| {
+        let timestamps = [30, 10, 20, 5, 25, 60, 40, -1, 50, 55, 45, 70, 65, 1, 2, 3, 4, 5, 6, 7];
+        for (pair, codec) in timestamps.chunks(2).zip(Compression::ALL.into_iter().cycle()) {
+            let mut builder = Builder::with_capacity(0);
+            pair.iter().for_each(|timestamp| builder.push(*timestamp, None, None, std::iter::empty()));
+            produce(&mut connection, &write(builder.finish(codec).bytes())).await.unwrap();
+        }
+        for asked in 0..72 {
+            let wanted = (0..).zip(timestamps).find(|(_, timestamp)| *timestamp >= asked).unwrap_or((-1, -1));
+            assert_eq!(offset_at(&mut connection, asked).await, wanted, "{asked}");
+        }
+        assert_eq!(offset_at(&mut connection, EARLIEST).await, (0, -1));
+        assert_eq!(offset_at(&mut connection, LATEST).await, (20, -1));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_fetch_waits_at_the_end_gets_a_large_first_batch_whole_and_is_refused_beyond_the_end() {
+    with_node(async |mut reader, address| {
+        reader.send(&fetch(0, 1, 60_000)).await.unwrap();
+        let mut unanswered = write(Batch::from_iter(["x".repeat(100_000)]).bytes());
+        unanswered.options = ProduceOptions { acks: 0, ..ProduceOptions::default() };
+        connect(address).await.send(&unanswered).await.unwrap();
+        let answer = fetched(&mut reader).await;
+        assert!(matches!(&answer.batches.0[..], [(0, batch)] if batch.bytes().len() > 100_000));
+        for (offset, wanted) in
+            [(1, ErrorCode::NONE), (2, ErrorCode::OFFSET_OUT_OF_RANGE), (-1, ErrorCode::OFFSET_OUT_OF_RANGE)]
+        {
+            reader.send(&fetch(offset, 1, 0)).await.unwrap();
+            assert_eq!(fetched(&mut reader).await.error, wanted, "{offset}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn hostile_bytes_end_only_their_own_connection_and_write_nothing() {
+    with_node(async |mut connection, address| {
+        let (metadata, batch) = (request_frame(&MetadataRequest::default(), 1, 0, ""), Batch::from_iter(["x"]));
+        let produce_frame = request_frame(&write(batch.bytes()), 8, 0, "");
+        let changed =
+            |frame: &[u8], at: usize, bytes: &[u8]| [&frame[..at], bytes, &frame[at + bytes.len()..]].concat();
+        let huge = i32::MAX.to_be_bytes();
+        for (what, bytes) in [
+            ("an empty frame", vec![0; 4]),
+            ("a frame above 100 MiB", changed(&produce_frame, 0, &(101_i32 << 20).to_be_bytes())),
+            ("another frame above 8 MiB", changed(&metadata, 0, &(9_i32 << 20).to_be_bytes())),
+            ("an unknown API", changed(&metadata, 4, &[0x7f, 0])),
+            ("an unknown version", changed(&metadata, 6, &[0, 99])),
+            ("a client id beyond the frame", changed(&metadata, 12, &[0x7f, 0])),
+            ("two billion topics", changed(&metadata, 14, &huge)),
+            ("two billion topics to write to", changed(&produce_frame, 22, &huge)),
+            ("a batch beyond the frame", changed(&produce_frame, produce_frame.len() - batch.bytes().len() - 4, &huge)),
+        ] {
+            let (mut reader, mut writer) = Dialer::default().connect(address).await.unwrap();
+            writer.write(&bytes).await.unwrap();
+            writer.flush().await.unwrap();
+            assert!(reader.read(1).await.is_err(), "{what}");
+        }
+        assert_eq!(produce(&mut connection, &write(batch.bytes())).await, Ok(0));
+    })
+    .await;
+}
