@@ -3,7 +3,7 @@
 // The tests change files behind the log's back, and read while another thread writes.
 #![allow(clippy::disallowed_methods)]
 
-use crate::common::{append, entry, tiny, values};
+use crate::common::{append, entry, records, tiny, values};
 use crate::test_disk::TestDisk;
 use seedlog_log::{Command, Config, Examined, Kind, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode};
@@ -255,4 +255,18 @@ fn a_closed_segment_takes_less_than_a_hundred_bytes_of_memory() {
     let (few, many) = (300, 1_500);
     let for_each = (kept_by_a_log_of(many) - kept_by_a_log_of(few)) / (many - few) as isize;
     assert!((1..100).contains(&for_each), "{for_each} bytes for each segment");
+}
+
+/// The writer copies short payloads together, and passes long ones to the disk as they are.
+#[test]
+fn a_write_batch_with_short_and_long_payloads_of_each_padding_is_read_back() {
+    let written: Vec<String> = (3990..4060).flat_map(|length| ["x".repeat(length), length.to_string()]).collect();
+    let entries: Vec<_> = (0..).zip(&written).map(|(index, value)| records(1, index, &[value])).collect();
+    let (root, disk) = (tempfile::tempdir().unwrap(), Arc::<TestDisk>::default());
+    let mut opened = reopen(&disk, root.path(), &tiny());
+    opened.writer.write(&entries).unwrap();
+    opened.writer.sync().unwrap();
+    opened.writer.seal().unwrap();
+    drop(opened);
+    assert_eq!(values(&reopen(&disk, root.path(), &tiny())), written);
 }
