@@ -103,8 +103,8 @@ impl Matrix {
 const HEAD: &str = "\
 # How soon a planted bug is caught
 
-`cargo sim bugs` writes this file. For each bug, it builds a copy of the source tree with the patch, and runs ranges of
-seeds until one fails.
+`cargo sim bugs` writes this file. It builds a copy of the source tree with the patches, and runs ranges of seeds for
+each bug until one fails.
 
 - *seeds to catch*: the median over the ranges.
 - *in each range*: the number of seeds until one failed; `-` if none did.

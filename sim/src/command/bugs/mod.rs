@@ -1,6 +1,7 @@
 //! `cargo sim bugs`: measures how many seeds it takes to catch each planted bug, and which check catches it.
 
 mod matrix;
+mod switch;
 mod tree;
 
 use super::shrink::shrink_with;
@@ -46,14 +47,23 @@ const SHRINK_BUDGET: u64 = 1_000;
 pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let root = tree::root()?;
     let bugs = Bug::all(&root.join("sim/bugs"))?;
-    let wanted = chosen(&bugs, &args.only)?;
+    let mut wanted = chosen(&bugs, &args.only)?;
     let file = root.join("sim/bugs/MATRIX.md");
     let tree = Tree::new(&root, &root.join("target/bugs"))?;
     let how = if args.unoptimised { build::How::Unoptimised } else { build::How::Usual };
+    let build = || build::build(&tree.path, how, build::Told::IfItFails);
+    // The shared build has all bugs, so that it serves the next selection, too.
+    let several = wanted.len() > 1;
+    let switched = if several { tree.with_switch(bugs.iter().map(|bug| &*bug.patch))? } else { Vec::new() };
+    let shared = if switched.is_empty() { None } else { Some(build()?) };
+    // The builds of the other bugs replace the shared one.
+    wanted.sort_by_key(|bug| !switched.contains(&&*bug.patch));
     let mut all_caught = true;
     for bug in wanted {
-        tree.with(&bug.patch)?;
-        let program = build::build(&tree.path, how, build::Told::IfItFails)?;
+        let program = match &shared {
+            Some(shared) if switched.contains(&&*bug.patch) => switch::on(shared, &bug.name)?,
+            _ => tree.with(&bug.patch).and_then(|()| build())?,
+        };
         let measured = measure(bug, &program, args)?;
         say!("{}", measured.told());
         all_caught &= measured.is_caught() && measured.faults_left.is_none_or(|left| left <= FAULTS_MAX);

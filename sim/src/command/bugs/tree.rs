@@ -1,7 +1,8 @@
-//! A copy of the source tree with one patch applied. Only files that differ are written, so that the next build is
-//! short.
+//! A copy of the source tree with one patch applied, or with several behind a switch. Only files that differ are
+//! written, so that the next build is short.
 
-use std::collections::BTreeSet;
+use super::switch::Switched;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -35,19 +36,50 @@ impl Tree {
         if !link.is_symlink() {
             std::os::unix::fs::symlink("../target", &link).map_err(|error| format!("{}: {error}", link.display()))?;
         }
-        // Makes the copy a git repository of its own; otherwise git would apply patches to the surrounding tree.
+        // Makes the copy a git repository of its own; otherwise git would list the files of the surrounding one.
         git(&path, &["init", "--quiet"])?;
         Ok(Tree { root: root.to_owned(), path })
     }
 
     /// Copies the current tree and applies this patch.
     pub fn with(&self, patch: &Path) -> Result<(), String> {
-        self.refresh()?;
-        let patch = patch.to_str().ok_or("a patch has a name in UTF-8")?;
-        git(&self.path, &["apply", patch]).map(|_| ())
+        self.refresh(&self.patched(patch)?)
     }
 
-    fn refresh(&self) -> Result<(), String> {
+    /// Copies the current tree and puts the patches behind a switch. Returns those that allow this.
+    pub fn with_switch<'a>(&self, patches: impl Iterator<Item = &'a Path>) -> Result<Vec<&'a Path>, String> {
+        let (mut files, mut switched) = (BTreeMap::new(), Vec::new());
+        for patch in patches {
+            let (bug, mut changes) = (patch.file_stem().unwrap_or_default().to_string_lossy(), Vec::new());
+            for (file, patched) in self.patched(patch)? {
+                let original = Switched::new(&read(&self.root.join(&file))?);
+                changes.push(original.change(&bug, &patched).map(|change| (file, original, change)));
+            }
+            if let Some(changes) = changes.into_iter().collect::<Option<Vec<_>>>() {
+                changes
+                    .into_iter()
+                    .for_each(|(file, original, change)| files.entry(file).or_insert(original).add(change));
+                switched.push(patch);
+            }
+        }
+        self.refresh(&files.into_iter().map(|(file, switched)| (file, switched.source())).collect())?;
+        Ok(switched)
+    }
+
+    /// The files that the patch changes, with their new text.
+    fn patched(&self, patch: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+        let scratch = tempfile::tempdir().map_err(|error| format!("a temporary directory: {error}"))?;
+        let (scratch, text) = (scratch.path(), read(patch)?);
+        let files: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
+        files.iter().try_for_each(|file| copy(&self.root.join(file), &scratch.join(file)))?;
+        // Without a repository of its own, git would apply the patch to a surrounding one.
+        git(scratch, &["init", "--quiet"])?;
+        run("git", scratch, &["apply".as_ref(), patch.as_os_str()])?;
+        files.into_iter().map(|file| Ok((file.into(), read(&scratch.join(file))?))).collect()
+    }
+
+    /// Makes the copy equal to the current tree, except for the files in `changed`.
+    fn refresh(&self, changed: &BTreeMap<PathBuf, String>) -> Result<(), String> {
         let listed = git(&self.root, &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
         let listed = String::from_utf8(listed).map_err(|error| format!("git ls-files: {error}"))?;
         // Cargo also reads the `.cargo` of the directories above, and would merge the two.
@@ -58,7 +90,10 @@ impl Tree {
                 remove(&self.path.join(file))?;
             }
         }
-        files.iter().try_for_each(|file| copy(&self.root.join(file), &self.path.join(file)))
+        files.iter().try_for_each(|file| match changed.get(file) {
+            Some(text) => update(&self.path.join(file), text.as_bytes()),
+            None => copy(&self.root.join(file), &self.path.join(file)),
+        })
     }
 
     /// The files that the copy has now.
@@ -69,9 +104,16 @@ impl Tree {
     }
 }
 
+fn read(file: &Path) -> Result<String, String> {
+    std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+}
+
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
+    update(to, &std::fs::read(from).map_err(|error| format!("{}: {error}", from.display()))?)
+}
+
+fn update(to: &Path, bytes: &[u8]) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", to.display());
-    let bytes = std::fs::read(from).map_err(|error| format!("{}: {error}", from.display()))?;
     if std::fs::read(to).is_ok_and(|there| there == bytes) {
         return Ok(());
     }

@@ -1,0 +1,158 @@
+//! Merges several patched versions of one source file, so that one build has all bugs. Each changed function gets the
+//! body `if <the bug is on> { patched body } else { original body }`.
+//!
+//! A bug is on if the program's file has its name. So each child process of a sweep or a shrink has the same bug.
+//!
+//! The source is formatted by rustfmt, so the indentation shows where a function ends.
+
+use std::path::{Path, PathBuf};
+
+/// A source file with the changes of the bugs that were added so far.
+pub struct Switched {
+    functions: Vec<Function>,
+    /// The lines after the last body.
+    rest: String,
+}
+
+#[derive(Clone, Default)]
+struct Function {
+    /// All lines between the previous body and this one. They end with the signature.
+    head: String,
+    body: String,
+    /// The compiler accepts only one body: the function is `const` or returns `impl Trait`.
+    is_fixed: bool,
+    /// The patched bodies, each as `if .. { .. } else `.
+    branches: String,
+    /// The functions that patches add before this one.
+    added: String,
+}
+
+/// What one bug changes in one file.
+pub struct Change(Vec<Function>);
+
+impl Switched {
+    pub fn new(source: &str) -> Switched {
+        let (mut functions, mut next) = (Vec::new(), Function::default());
+        // The line that ends the current function, from its signature on.
+        let (mut end, mut is_in_body) = (None, false);
+        for line in source.split_inclusive('\n') {
+            if is_in_body && end.as_deref() != Some(line) {
+                next.body += line;
+                continue;
+            }
+            if is_in_body {
+                functions.push(std::mem::take(&mut next));
+                end = None;
+            }
+            next.head += line;
+            let is_modifier = |word: &&str| word.starts_with("pub") || ["async", "const", "unsafe"].contains(word);
+            if line.split_whitespace().find(|word| !is_modifier(word)) == Some("fn") {
+                end = Some(format!("{}}}\n", &line[..line.len() - line.trim_start().len()]));
+                next.is_fixed = line.contains("const fn ");
+            }
+            next.is_fixed |= line.contains("-> impl ");
+            end = end.filter(|_| !line.ends_with(";\n") && !line.ends_with("}\n"));
+            is_in_body = end.is_some() && line.ends_with("{\n");
+        }
+        Switched { functions, rest: next.head + &next.body }
+    }
+
+    /// `None` if `patched` does more than change bodies and add functions between two others.
+    pub fn change(&self, bug: &str, patched: &str) -> Option<Change> {
+        let patched = Switched::new(patched);
+        let mut new = patched.functions.iter();
+        let changes = self.functions.iter().map(|old| {
+            let mut change = Function::default();
+            let same = loop {
+                match new.next()? {
+                    same if same.head == old.head => break same,
+                    Function { head, body, .. } => change.added.extend([head.as_str(), body]),
+                }
+            };
+            if same.body != old.body {
+                change.branches = format!("if {} {{\n{}}} else ", is_on(bug), same.body);
+            }
+            (!old.is_fixed || same.body == old.body).then_some(change)
+        });
+        let changes = changes.collect::<Option<_>>()?;
+        (new.next().is_none() && patched.rest == self.rest).then_some(Change(changes))
+    }
+
+    pub fn add(&mut self, Change(changes): Change) {
+        for (function, change) in self.functions.iter_mut().zip(changes) {
+            function.branches += &change.branches;
+            function.added += &change.added;
+        }
+    }
+
+    pub fn source(&self) -> String {
+        let function = |Function { head, body, branches, added, .. }: &Function| match branches.is_empty() {
+            true => format!("{added}{head}{body}"),
+            false => format!("{added}{head}{branches}{{\n{body}}}\n"),
+        };
+        self.functions.iter().map(function).collect::<String>() + &self.rest
+    }
+}
+
+/// Gives the program a second name, under which it has this bug.
+pub fn on(program: &Path, bug: &str) -> Result<PathBuf, String> {
+    let named = program.with_file_name(bug);
+    // An earlier build may have left the name.
+    let _ = std::fs::remove_file(&named);
+    std::fs::hard_link(program, &named).map_err(|error| format!("{}: {error}", named.display()))?;
+    Ok(named)
+}
+
+/// An expression that needs nothing from its crate.
+fn is_on(bug: &str) -> String {
+    let is_named = format!("std::env::current_exe().is_ok_and(|program| program.ends_with({bug:?}))");
+    format!("{{ static ON: std::sync::OnceLock<bool> = std::sync::OnceLock::new(); *ON.get_or_init(|| {is_named}) }}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOURCE: &str = "\
+const MAX: u8 = 1;
+
+impl A {
+    fn declared();
+
+    pub(crate) async fn one(
+        a: u8,
+    ) -> u8 {
+        if a > 1 {
+            return 1;
+        }
+        2
+    }
+
+    fn all() -> impl Iterator<Item = u8> {
+        0..3
+    }
+}
+";
+
+    #[test]
+    fn two_bugs_share_a_function_and_one_of_them_adds_another() {
+        let mut file = Switched::new(SOURCE);
+        assert_eq!(file.source(), SOURCE);
+        let added = "    fn four() -> u8 {\n        4\n    }\n\n    fn all";
+        file.add(file.change("a", &SOURCE.replace("        2\n", "        3\n")).unwrap());
+        file.add(file.change("b", &SOURCE.replace("return 1", "return four()").replace("    fn all", added)).unwrap());
+        let source = file.source().replace(&is_on("a"), "A").replace(&is_on("b"), "B");
+        let words = source.split_whitespace().collect::<Vec<_>>().join(" ");
+        let one = "u8 { if A { if a > 1 { return 1; } 3 } else if B { if a > 1 { return four(); } 2 } \
+                   else { if a > 1 { return 1; } 2 } } fn four() -> u8 { 4 } fn all()";
+        assert!(words.contains(one), "{words}");
+    }
+
+    #[test]
+    fn a_constant_a_signature_and_an_opaque_type_cannot_be_switched() {
+        for (old, new) in [("= 1", "= 2"), ("a: u8", "mut a: u8"), ("0..3", "0..=3"), ("    }\n}\n", "    }\n}\n//\n")]
+        {
+            assert!(Switched::new(SOURCE).change("a", &SOURCE.replace(old, new)).is_none(), "{old}");
+        }
+    }
+}
