@@ -1,6 +1,7 @@
 //! A simulated machine: it runs one agent on its own disk, and can crash, lose power and restart.
 
 use crate::access::PolicyDisk;
+use crate::checks::cuts::Cuts;
 use crate::plan::{Config, MESSAGE_OVERHEAD_BYTES, Plan};
 use crate::supervisor::gossip_keys;
 use crate::world::World;
@@ -206,6 +207,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     // In a cluster of one node, events do not name the node.
     let who = if plan.nodes > 1 { format!("node {number} ") } else { String::new() };
     let has_topics = plan.topics().len() > 1;
+    let cuts = Mutex::new(Cuts::default());
     disk.observe(Box::new(move |event| {
         let is_small = !event.path.extension().is_some_and(|extension| extension == "store" || extension == "index");
         match event.operation {
@@ -223,6 +225,9 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
             event.content,
             event.result
         ));
+        if let Err(what) = cuts.lock().expect("no holder panics").see(event) {
+            observer.complain("recovery", format!("node {number} {what}"));
+        }
     }));
 }
 

@@ -1,6 +1,7 @@
 //! The checks. Each file has one check, and canaries: tests with histories that the check must refuse.
 
 mod acked_survives;
+pub mod cuts;
 mod exactly_once;
 pub mod gossip;
 mod in_order;

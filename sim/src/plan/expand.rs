@@ -34,7 +34,7 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// `nodes` sets the size of the cluster; `None`: the seed decides. With `mirror`, the log is mirrored into a second
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
-    let plan = alone(seed, nodes).sometimes_calm();
+    let plan = alone(seed, nodes).sometimes_focused();
     if mirror { plan.mirrored() } else { plan }
 }
 
@@ -87,7 +87,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     let has_small_segments = faults.iter().any(|planned| fills_segments(&planned.fault));
     let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
     let producers_max = draw_producers_max(seed);
-    let mut config = Config {
+    let config = Config {
         segment_bytes_max: 1 << rng.random_range(12..=16).min(if has_small_segments { 13 } else { 16 }),
         index_rows_max: 1 << rng.random_range(3..=9),
         prewrite_bytes: if rng.random_bool(0.5) { 0 } else { 1 << rng.random_range(9..=14) },
@@ -161,18 +161,6 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         let fault = Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(rng.random_range(1_000..5_000)) };
         faults.push(Planned { at_ms: rng.random_range(500..trouble_ms), node, fault });
     }
-    if workload.retention_ms_mean > 0 && nodes > 1 && !has_large_batches && rng.random_bool(0.2) {
-        // Each leader counts the time for retention, and no time may be counted twice. Only retention trims, and no node
-        // restarts, because it would forget what it has not counted.
-        (workload.retention_ms_mean, workload.retention_age_ms) = (500, rng.random_range(2_000..4_000));
-        (workload.trim_ms_mean, workload.pause_ms_mean) = (0, workload.pause_ms_mean.min(40));
-        config.segment_bytes_max = 4 << 10;
-        const BEGIN_MS: u64 = 2_500;
-        faults.retain(|planned| planned.at_ms < BEGIN_MS && !trims(&planned.fault));
-        let there_and_back = (BEGIN_MS..trouble_ms).step_by(3_500).zip([1, 2].into_iter().cycle());
-        let transfer = |(at_ms, to)| Planned { at_ms, node: Target::Leader, fault: Fault::LeaderTransfer { to } };
-        faults.extend(there_and_back.map(transfer));
-    }
     let mut rng = keyed(seed, &["plan".into(), "fault".into(), "leader's disk stalled".into()]);
     if nodes > 1 && rng.random_bool(0.2) {
         // The leader needs time to notice the stall and to hand over, so no other fault begins meanwhile.
@@ -197,7 +185,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         faults.push(Planned { at_ms, node: Target::default(), fault });
         (last_power_seed, previous_version, to_next_version) = (None, Vec::new(), false);
     }
-    let last_rot_seed = shape.random_bool(0.3).then(|| shape.random());
+    // Only a node without peers must cope with a flipped bit by itself.
+    let last_rot_seed = shape.random_bool(if nodes == 1 { 0.9 } else { 0.3 }).then(|| shape.random());
     Plan {
         seed,
         nodes,
@@ -217,11 +206,6 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         failure: None,
         mirror: None,
     }
-}
-
-/// Whether the fault asks for trims.
-fn trims(fault: &Fault) -> bool {
-    matches!(fault, Fault::CrashInTrim { .. } | Fault::Overtaken { .. })
 }
 
 /// How many producers the log remembers.

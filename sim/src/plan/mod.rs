@@ -2,13 +2,13 @@
 //! expands a seed into a plan. A plan in a TOML file runs without its seed's draws.
 
 mod buggify;
-mod calm;
 mod cells;
 mod defaults;
 mod draw;
 mod expand;
 mod failure;
 mod fault;
+mod focus;
 mod mirror;
 mod point;
 mod topics;

@@ -20,6 +20,8 @@ pub enum Point {
     StoreRename,
     /// The rename that makes the log's new start valid, before the files in front of it are removed.
     StartRename,
+    /// The rename that sets the 'tail lost' marker.
+    MarkerRename,
     /// The truncation of a file whose last entries were discarded.
     StoreCut,
     /// The removal of a segment that was trimmed or discarded.
@@ -43,7 +45,8 @@ pub enum Where {
 
 impl Point {
     const SYNCS: [Point; 4] = [Point::StoreSync, Point::StateSync, Point::VoteSync, Point::DirectorySync];
-    const RENAMES: [Point; 4] = [Point::VoteRename, Point::StateRename, Point::StoreRename, Point::StartRename];
+    const RENAMES: [Point; 5] =
+        [Point::VoteRename, Point::StateRename, Point::StoreRename, Point::StartRename, Point::MarkerRename];
     const REMOVALS: [Point; 2] = [Point::StoreCut, Point::StoreRemoval];
     const ACKS: [Point; 4] = [Point::ProduceAck, Point::AppendAck, Point::VoteAck, Point::ForwardAck];
 
@@ -73,6 +76,7 @@ impl Point {
             Point::StateRename => disk("rename", ".state.tmp"),
             Point::StoreRename => disk("rename", ".store.tmp"),
             Point::StartRename => disk("rename", "start.tmp"),
+            Point::MarkerRename => disk("rename", "tail_lost.tmp"),
             Point::StoreCut => disk("set length of", ".store"),
             Point::StoreRemoval => disk("remove", ".store"),
             Point::ProduceAck => Where::Answer(&["Produce", "ProduceStream"]),

@@ -73,11 +73,11 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::plan;
+    use crate::plan::expand::alone;
 
     #[test]
-    fn one_plan_in_four_has_only_the_default_topic_and_the_busy_partition_is_never_deleted() {
-        let plans: Vec<_> = (0..400).map(|seed| plan(seed, None, false)).collect();
+    fn one_ordinary_plan_in_four_has_only_the_default_topic_and_the_busy_partition_is_never_deleted() {
+        let plans: Vec<_> = (0..400).map(|seed| alone(seed, None)).collect();
         for topics in 1..=4 {
             assert!((70..130).contains(&plans.iter().filter(|plan| plan.topics().len() == topics).count()));
         }

@@ -319,15 +319,17 @@ impl Supervisor {
         self.crash(at, None);
         let machine = &self.nodes[at].machine;
         let mut files = machine.disk.paths();
-        let (is_it, allowed): (fn(&Path) -> bool, _) = match seed >> 61 {
+        let (is_it, allowed): (fn(&Path) -> bool, _) = match seed >> 62 {
             // The node can compute each state file again.
-            7 => (|path| path.extension().is_some_and(|it| it == "state"), &[Rotten::Serves][..]),
+            3 => (|path| path.extension().is_some_and(|it| it == "state"), &[Rotten::Serves][..]),
             // Nothing else has what the node promised in these files.
-            6 => (|path| path.ends_with("vote") || path.ends_with("identity"), &[Rotten::Refuses][..]),
+            2 => (|path| path.ends_with("vote") || path.ends_with("identity"), &[Rotten::Refuses][..]),
             _ => (|path| path.extension().is_some_and(|it| it == "store"), &[Rotten::Serves, Rotten::Refuses][..]),
         };
         files.retain(|path| is_it(path));
-        let path = &files[seed as usize % files.len()];
+        // Each start reads the files of the newest segment, and damage there can look like a torn tail.
+        let is_newest = seed >> 61 & 1 == 1;
+        let path = &files[if is_newest { files.len() - 1 } else { seed as usize % files.len() }];
         let position = machine.disk.rot(path, seed);
         let number = machine.number;
         self.world.event(format!("a bit flips in {} of node {number}, at {position:?}", path.display()));

@@ -73,23 +73,30 @@ impl ByName {
     }
 
     async fn read(&mut self, topic: &'static str, partitions: u32) {
-        let (world, partition, called_ns) = (&self.world, self.rng.random_range(0..partitions), now_ns());
-        let known = world.lock().history.find((topic, partition));
-        let client = self.caller.client().topic(topic).partition(partition);
-        let reading = async {
-            let mut tail = client.consume_stream(Start::Earliest).await?;
-            let record = tail.next().await.transpose()?;
-            Ok(record.zip(tail.topic_id()))
-        };
-        match madsim::time::timeout(Duration::from_millis(300), reading).await {
-            Ok(Ok(Some((record, topic_id)))) => {
-                let answer = Existence { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
-                world.lock().history.existences.push(answer);
-                asker::note(world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
-                world.fired("read_by_name");
-            }
-            Ok(Err(error)) => known.into_iter().for_each(|place| sent_away(world, BY_NAME, place, &error)),
-            _ => self.caller.failed(),
+        let partition = self.rng.random_range(0..partitions);
+        if !read(self.world.clone(), self.caller.client().clone(), topic, partition).await {
+            self.caller.failed();
         }
     }
+}
+
+/// Reads the first record of a partition, and notes which topic has the name. Returns whether the server answered.
+pub async fn read(world: World, client: Client, topic: &'static str, partition: u32) -> bool {
+    let (known, called_ns) = (world.lock().history.find((topic, partition)), now_ns());
+    let reading = async {
+        let mut tail = client.topic(topic).partition(partition).consume_stream(Start::Earliest).await?;
+        let record = tail.next().await.transpose()?;
+        Ok(record.zip(tail.topic_id()))
+    };
+    match madsim::time::timeout(Duration::from_millis(300), reading).await {
+        Ok(Ok(Some((record, topic_id)))) => {
+            let answer = Existence { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
+            world.lock().history.existences.push(answer);
+            asker::note(&world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
+            world.fired("read_by_name");
+        }
+        Ok(Err(error)) => known.into_iter().for_each(|place| sent_away(&world, BY_NAME, place, &error)),
+        _ => return false,
+    }
+    true
 }

@@ -33,6 +33,11 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
             return;
         }
         delete(&mut caller, &world, Place { topic: name, topic_id, partition: 0 }).await;
+        // A node that lags still has the topic, and must not serve it.
+        for node in 1..=plan.nodes {
+            let client = Caller::of(&plan, node).fresh();
+            drop(tokio::spawn(by_name::read(world.clone(), client, name, partitions - 1)));
+        }
         // Meanwhile, a write may create the topic.
         if rng.random_bool(0.3) {
             madsim::time::sleep(pause(400, &mut rng)).await;

@@ -1,0 +1,211 @@
+//! Focused plans: a few faults one after the other, and no others. An ordinary plan has dozens of faults at once. So it
+//! seldom gives a fault with several steps the sound cluster that the fault needs, and never gives the checks of a
+//! bound many undisturbed seconds.
+//!
+//! The focuses take turns, so that any 20 seeds in a row have all of them.
+
+use super::draw::draw;
+use super::expand::RESERVE_BYTES;
+use super::{At, Damage, DiskError, Fault, Plan, Planned, Point, Target, Topics, Way, Workload};
+use rand::RngExt as _;
+use rand_chacha::ChaCha12Rng;
+use seedlog_runtime::rng::keyed;
+
+type Focus = fn(&mut Plan, &mut ChaCha12Rng);
+
+const OF_A_NODE: [Focus; 4] = [aging_records, filling_disk, failing_purge, slow_node];
+const OF_A_CLUSTER: [Focus; 8] = [
+    stalled_leader,
+    lost_entries,
+    former_leaders,
+    full_followers,
+    trimmed_log,
+    full_leader,
+    stalled_follower,
+    aging_records,
+];
+
+/// The cluster has formed by then.
+const FORMED_MS: u64 = 5_000;
+/// Longer than the bound of the check `progress`.
+const LONG_MS: u64 = 18_000;
+const FULL: Fault = Fault::DiskFull { for_ms: LONG_MS, free_bytes: RESERVE_BYTES - 1 };
+
+impl Plan {
+    /// Two of five seeds have a focus. They keep their network and most of their configuration.
+    pub(super) fn sometimes_focused(mut self) -> Plan {
+        let Some(nth) = (self.seed % 5).checked_sub(3) else { return self };
+        let all = if self.nodes == 1 { &OF_A_NODE[..] } else { &OF_A_CLUSTER };
+        let focus = all[((self.seed / 5 * 2 + nth) % all.len() as u64) as usize];
+        self.faults.clear();
+        self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
+        let Workload { kafka_producers, kafka_readers, .. } = self.workload;
+        self.workload = Workload { pause_ms_mean: 200, kafka_producers, kafka_readers, ..Workload::default() };
+        (self.previous_version, self.to_next_version) = (Vec::new(), false);
+        (self.topics.life_ms_mean, self.topics.copier) = (0, false);
+        let mut rng = keyed(self.seed, &["plan".into(), "focus".into()]);
+        focus(&mut self, &mut rng);
+        self
+    }
+
+    /// Adds a fault at the end of the trouble, and makes the trouble `next_ms` longer.
+    fn then(&mut self, node: Target, fault: Fault, next_ms: u64) {
+        let node = if fault.has_target() && self.nodes > 1 { node } else { Target::default() };
+        self.faults.push(Planned { at_ms: self.trouble_ms, node, fault });
+        self.trouble_ms += next_ms;
+    }
+
+    fn any_node(&self, rng: &mut ChaCha12Rng) -> Target {
+        Target::Node(rng.random_range(1..=self.nodes))
+    }
+
+    /// Prepares a plan that shows whether writes go on within a bound.
+    fn calm(&mut self, refused_writers: u32) {
+        self.workload =
+            Workload { record_bytes_max: 32, batch_records_max: 1, pause_ms_mean: 400, ..Workload::default() };
+        if refused_writers > 0 {
+            let workload = &mut self.workload;
+            (workload.refused_writers, workload.retention_ms_mean, workload.retention_bytes) =
+                (refused_writers, 500, 200 << 10);
+        }
+        (self.network.loss_per_mille, self.buggify) = (0, Vec::new());
+        // A node that does not start for long would rightly be removed.
+        self.last_rot_seed = None;
+    }
+
+    /// A few records fill a segment, and no other topic holds it back.
+    fn small_segments(&mut self) {
+        (self.config.segment_bytes_max, self.topics) = (4 << 10, Topics::default());
+    }
+}
+
+/// The refused writes are more than the leader may hold in memory.
+fn stalled_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.calm(3);
+    plan.then(plan.any_node(rng), Fault::Namesake, 0);
+    plan.then(Target::Leader, Fault::StalledDisk { for_ms: LONG_MS }, LONG_MS + 500);
+}
+
+fn full_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.calm(rng.random_range(0..=1));
+    plan.config.dead_server_grace_ms = 5_000;
+    plan.then(plan.any_node(rng), Fault::MuteGossip { for_ms: LONG_MS }, 0);
+    plan.then(Target::Leader, FULL, LONG_MS + 500);
+}
+
+/// The first node leads. The node that restarts at the end knows only the new key of gossip.
+fn full_followers(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.calm(rng.random_range(0..=1));
+    plan.config.gossip_encrypted = true;
+    (2..=plan.nodes).for_each(|number| plan.then(Target::Node(number), FULL, 0));
+    plan.then(Target::Leader, Fault::RotateGossipKey { step_ms: rng.random_range(300..=1_000) }, LONG_MS);
+    plan.then(plan.any_node(rng), Fault::ProcessCrash { down_ms: 1 }, 500);
+}
+
+/// Followers lose entries in each way, and repair their logs in between.
+fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    let (down_ms, seed) = (rng.random_range(1..=300), rng.random());
+    plan.then(Target::Leader, Fault::LostWrites { for_ms: 1_500, down_ms, seed, what: None }, 2_500);
+    for number in 1..=plan.nodes {
+        let (point, power_seed) = (Point::MarkerRename, Some(rng.random()));
+        let loss = Fault::CrashAtPoint { point, skip: 0, at: At::Before, power_seed, within_ms: 1_500, down_ms };
+        plan.then(Target::Node(number), loss, 0);
+    }
+    let (hidden_ms, again_ms) = (rng.random_range(300..600), Some(rng.random_range(500..1_000)));
+    plan.then(Target::Leader, Fault::LostEnd { hidden_ms, away_ms: 4_500, down_ms, again_ms, seed }, 8_000);
+    plan.then(Target::Leader, Fault::Misled { for_ms: 5_000, alone_ms: 2_000, down_ms }, 7_000);
+    for (what, live) in [(Damage::Unreadable, false), (Damage::Rot, true)] {
+        plan.then(plan.any_node(rng), Fault::Damage { what, stores: 8, seed: rng.random(), down_ms, live }, 2_500);
+    }
+}
+
+/// Leaders are cut off with entries whose fate they do not know.
+fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    for _ in 0..2 {
+        plan.then(Target::Leader, Fault::Overtaken { heard_ms: rng.random_range(50..250), for_ms: 4_000 }, 4_500);
+        plan.then(Target::Leader, draw("outvoted", plan.nodes, rng), 4_500);
+    }
+}
+
+/// Retention trims all the time. A follower misses a change of the membership, and gets it only with a snapshot. Later
+/// a node loses its first segment.
+fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    let workload = &mut plan.workload;
+    (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 16 << 10, 100);
+    // The first node leads, and has led for long enough that no other node may start a term.
+    plan.trouble_ms += 1_000;
+    let (away, down_ms) = (Target::Node(plan.nodes), rng.random_range(1..=300));
+    plan.then(away, Fault::Isolate { way: Way::Both, clients: false, for_ms: 7_000 }, 1_500);
+    // Three nodes would have no majority without the second one's disk.
+    let change = if plan.nodes > 3 { Fault::Wipe { down_ms } } else { Fault::NewAddress { down_ms } };
+    plan.then(Target::Node(2), change, 7_500);
+    plan.then(away, Fault::ProcessCrash { down_ms }, 1_500);
+    let lost = Fault::Damage { what: Damage::Lost, stores: 8, seed: rng.random(), down_ms, live: false };
+    plan.then(plan.any_node(rng), lost, 3_000);
+    plan.then(Target::Node(1), Fault::Wipe { down_ms }, 500);
+}
+
+/// While the disk of a follower stalls, the other nodes commit the entries that wait for it. The follower loses power
+/// when it writes them.
+fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.config.segment_bytes_max = 64 << 10;
+    (plan.workload.record_bytes_max, plan.workload.pause_ms_mean, plan.trouble_ms) = (2 << 10, 80, 2_000);
+    for _ in 0..12 {
+        plan.then(Target::Node(2), Fault::StalledDisk { for_ms: 500 }, 490);
+        let (point, power_seed) = (Point::StoreSync, Some(rng.random()));
+        let loss = Fault::CrashAtPoint { point, skip: 1, at: At::Before, power_seed, within_ms: 300, down_ms: 1 };
+        plan.then(Target::Node(2), loss, 510);
+    }
+}
+
+/// Only retention trims, by an age that is not much longer than a time count. Each leader counts the time, and neither
+/// its wall clock nor the time of another leader may count. No node restarts, because it would forget what it has not
+/// counted.
+fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    let workload = &mut plan.workload;
+    (workload.retention_ms_mean, workload.pause_ms_mean) = (500, 50);
+    workload.retention_age_ms = rng.random_range(1_500..=2_000);
+    plan.trouble_ms = 4_000;
+    plan.then(Target::Leader, Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(1_500) }, 2_000);
+    for to in [2, 1].into_iter().take(plan.nodes as usize - 1) {
+        plan.then(Target::Leader, Fault::LeaderTransfer { to }, 2_500);
+    }
+}
+
+/// The clients send more than the disk has room for. Later only their small batches fit, and the log often forgets a
+/// producer that has several batches on the way.
+fn filling_disk(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.config.segment_bytes_max = 64 << 10;
+    (plan.workload.record_bytes_max, plan.workload.pause_ms_mean) = (4 << 10, 20);
+    plan.trouble_ms = 300;
+    let free_bytes = rng.random_range(RESERVE_BYTES / 8..RESERVE_BYTES / 4);
+    plan.then(Target::Leader, Fault::DiskFull { for_ms: 1_500, free_bytes }, 1_600);
+    (plan.config.producers_max, plan.workload.exactly_once, plan.workload.kafka_producers) = (2, 3, 1);
+    for _ in 0..30 {
+        let free_bytes = RESERVE_BYTES + rng.random_range(2 << 10..8 << 10);
+        plan.then(Target::Leader, Fault::DiskFull { for_ms: 199, free_bytes }, 200);
+    }
+}
+
+/// A purge cannot write the new start of the log, and the node goes down before the next purge can.
+fn failing_purge(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    plan.workload.pause_ms_mean = 50;
+    for what in [DiskError::Write, DiskError::Sync] {
+        plan.then(Target::Leader, Fault::DiskErrors { what, path: "start.tmp".to_owned(), for_ms: 700 }, 10);
+        plan.then(Target::Leader, Fault::CrashInTrim { after_ops: 60, power_seed: None, down_ms: 1 }, 500);
+        plan.then(Target::Leader, draw("power_loss", plan.nodes, rng), 2_500);
+    }
+}
+
+/// Each step on a blocking thread takes long, also the change of a policy. Tails fall far behind.
+fn slow_node(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    (plan.config.access_control, plan.workload.slow_tails) = (true, 2);
+    plan.trouble_ms = 3_000;
+    let step_ms_max = rng.random_range(100..=300);
+    plan.then(Target::Leader, Fault::SlowDisk { for_ms: 6_000, step_ms_max, power_seed: None }, 6_000);
+}
