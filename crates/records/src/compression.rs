@@ -9,8 +9,12 @@ use std::str::FromStr;
 /// Kafka's Java client writes snappy in the blocks of the library snappy-java:
 /// `| this magic | version u32 | oldest version u32 | for each block: length u32, bytes |`, big endian.
 const SNAPPY_BLOCKS: &[u8] = b"\x82SNAPPY\0";
+/// Java's client and aiokafka read no other versions.
+const SNAPPY_VERSIONS: &[u8] = &[0, 0, 0, 1, 0, 0, 0, 1];
 /// The decoder also knows an older format of frames, which Kafka's clients do not read.
 const LZ4_FRAME: &[u8] = &[0x04, 0x22, 0x4d, 0x18];
+/// A bit in the byte after [`LZ4_FRAME`]. Java's client reads no frame without it.
+const LZ4_INDEPENDENT_BLOCKS: u8 = 0x20;
 
 /// A codec, with its number in the attributes of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -52,6 +56,9 @@ impl Compression {
             Compression::Gzip => read(flate2::bufread::GzDecoder::new(&mut rest), max),
             Compression::Snappy => snappy(std::mem::take(&mut rest), max),
             Compression::Lz4 if !rest.starts_with(LZ4_FRAME) => Err(io::Error::other("they are no LZ4 frame")),
+            Compression::Lz4 if rest.get(LZ4_FRAME.len()).is_some_and(|flags| flags & LZ4_INDEPENDENT_BLOCKS == 0) => {
+                Err(io::Error::other("the frame has linked blocks, expected independent ones"))
+            }
             Compression::Lz4 => read(lz4_flex::frame::FrameDecoder::new((&mut rest).chain(NoEndMark)), max),
             // A frame may ask for a large window, but the decoder touches only as much of it as it decodes.
             Compression::Zstd => zstd::Decoder::with_buffer(&mut rest).and_then(|decoder| read(decoder, max)),
@@ -86,7 +93,8 @@ fn read(decoder: impl Read, max: usize) -> io::Result<Option<Vec<u8>>> {
 fn snappy(mut bytes: &[u8], max: usize) -> io::Result<Option<Vec<u8>>> {
     let (has_blocks, mut out) = (bytes.starts_with(SNAPPY_BLOCKS), Vec::new());
     if has_blocks {
-        bytes.read_exact(&mut [0; 16])?;
+        let blocks = bytes[SNAPPY_BLOCKS.len()..].strip_prefix(SNAPPY_VERSIONS);
+        bytes = blocks.ok_or_else(|| io::Error::other("the header has other versions than 1 and 1"))?;
     }
     while !bytes.is_empty() {
         let mut length = (bytes.len() as u32).to_be_bytes();

@@ -68,6 +68,9 @@ fn each_error_names_the_value_and_what_was_expected() {
         (crowded.finish(Compression::Zstd).bytes().to_vec(), "5000 headers"),
         (changed(&[(65, 2)]), "record 0 of the batch has an invalid offset delta"),
     ];
+    let with = |codec, records: &[u8]| sealed([&ours(codec).bytes()[..crate::HEADER_BYTES], records].concat()).to_vec();
+    cases.push((with(Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x02\0\0\0\x02"), "other versions than 1 and 1"));
+    cases.push((with(Compression::Lz4, &[0x04, 0x22, 0x4d, 0x18, 0x40]), "linked blocks"));
     for codec in &Compression::ALL[1..] {
         let whole = ours(*codec).bytes().clone();
         cases.push((sealed(whole[..whole.len() - 4].to_vec()).to_vec(), "do not decompress"));

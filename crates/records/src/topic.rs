@@ -9,6 +9,7 @@ const NAME_BYTES_MAX: usize = 249;
 pub enum BadTopicName {
     #[error("the name of the topic has {0} bytes, expected 1 to {NAME_BYTES_MAX}")]
     Length(usize),
+    /// Has at most the first 40 characters of the name.
     #[error("{0:?} cannot name a topic: use only a-z, A-Z, 0-9, `.`, `_` and `-`, and neither `.` nor `..` alone")]
     Characters(String),
 }
@@ -21,7 +22,7 @@ pub fn check_topic_name(name: &str) -> Result<(), BadTopicName> {
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if matches!(name, "." | "..") || !name.bytes().all(is_allowed) {
-        return Err(BadTopicName::Characters(name.to_owned()));
+        return Err(BadTopicName::Characters(name.chars().take(40).collect()));
     }
     Ok(())
 }
