@@ -8,7 +8,11 @@ use rand::Rng as _;
 use seedlog_log::{
     Command, HeldBack, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
 };
+use seedlog_runtime::clock;
 use std::sync::Arc;
+
+/// How many changes of topics a node has under way. The outcome of each has all partitions of its topic: up to 1.5 MB.
+pub(crate) const CHANGES_MAX: usize = 4;
 
 #[derive(Clone)]
 pub struct Topics {
@@ -28,7 +32,15 @@ impl Node {
     }
 
     async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
-        match self.submit_command(command).await? {
+        let longest = self.config().leader_wait_max;
+        let Ok(turn) = clock::timeout(longest, self.group.process.topic_changes.clone().acquire_owned()).await else {
+            let reason = format!("{CHANGES_MAX} other changes of topics have been under way for {longest:?}");
+            return Err(ProduceError::Busy { reason });
+        };
+        // The change goes on if its caller stops waiting, so a task holds the turn.
+        let node = self.clone();
+        let outcome = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) }).await;
+        match outcome.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?.0? {
             Outcome::Topic(topic) => Ok(*topic),
             other => Err(ProduceError::unexpected(&other)),
         }

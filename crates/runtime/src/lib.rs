@@ -37,7 +37,7 @@ pub mod watch;
 pub use blocking::{BlockingThread, blocking};
 pub use buggify::scaled;
 pub use rng::rng;
-pub use spawn::{JoinHandle, Task, spawn};
+pub use spawn::{JoinHandle, Task, spawn, yield_now};
 pub use udp::resolve;
 
 /// Used by the macros of this crate.

@@ -2,7 +2,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-pub use tokio::task::JoinHandle;
+pub use tokio::task::{JoinHandle, yield_now};
 
 /// Starts a task. In the simulation it belongs to the current node and dies with it.
 #[track_caller]

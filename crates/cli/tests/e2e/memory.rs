@@ -6,8 +6,10 @@ use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must};
 use crate::preloaded::compile;
 use crate::tls::raw::{PREFACE, frame};
+use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use seedlog_api::v1::{ConsumeRequest, ProduceRequest, ProduceResponse, Record, log_client::LogClient};
+use seedlog_api::v1::{SetTopicRequest, admin_client::AdminClient};
 use std::io::Write as _;
 use std::net::TcpStream;
 use tokio::task::JoinSet;
@@ -114,6 +116,18 @@ async fn kafka_clients_that_stop_inside_a_batch_lose_their_memory_too() {
     small.holds_after(16e6, "request_memory_bytes");
     assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
     small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_few_changes_of_a_wide_topic_are_under_way_at_once() {
+    let small = Small::start();
+    must(&["topic", "create", "wide", "--partitions", "9999", "--addr", &small.node.rpc], b"");
+    // One sync would complete all changes that wait for it, and each outcome has all partitions.
+    std::fs::write(small.dir.path().join(small.node.pid().to_string()), "").unwrap();
+    let client = AdminClient::new(seedlog_runtime::rpc::channel(&small.node.rpc).unwrap());
+    let set = async |_| client.clone().set_topic(SetTopicRequest { topic: "wide".into(), ..Default::default() }).await;
+    assert!(join_all((0..500).map(set)).await.iter().any(Result::is_ok));
+    small.holds_after(1.0, "refused_requests_total{reason=\"NOT_READY\"}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -258,6 +258,16 @@ impl Account {
         Poll::Ready(())
     }
 
+    /// Runs the handler of a call. Once the connection must close, the handler takes no further step and the result is
+    /// `None`, because nothing would count its answer.
+    pub async fn while_open<T>(&self, mut handler: impl Future<Output = T> + Unpin) -> Option<T> {
+        let step = |context: &mut Context<'_>| match self.is_closed() {
+            true => Poll::Ready(None),
+            false => std::pin::Pin::new(&mut handler).poll(context).map(Some),
+        };
+        poll_fn(step).await.filter(|_| !self.is_closed())
+    }
+
     /// As [`Account::poll_closed`].
     pub async fn closed(&self) {
         poll_fn(|context| self.poll_closed(context)).await;
@@ -341,6 +351,18 @@ mod tests {
             drop(charges);
             assert_eq!(all.bytes(), 0);
         }
+    }
+
+    #[tokio::test]
+    async fn the_handler_of_a_closed_connection_builds_no_answer() {
+        let account = Box::leak(Box::new(Accounts::new(1_000))).open();
+        assert_eq!(account.while_open(Box::pin(async { 7 })).await, Some(7));
+        let handler = async {
+            account.close();
+            crate::yield_now().await;
+            panic!("the handler went on");
+        };
+        assert_eq!(account.while_open(Box::pin(handler)).await, None::<()>);
     }
 
     #[test]

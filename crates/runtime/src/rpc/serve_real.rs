@@ -176,10 +176,7 @@ impl Service<Request<Body>> for Current {
             }
         };
         async move {
-            if account.is_closed() {
-                return Ok(closing());
-            }
-            let answer = answered.await?;
+            let Some(Ok(answer)) = account.while_open(answered).await else { return Ok(closing()) };
             drop(reservation);
             transport.answered();
             Ok(answer.map(|body| Body::new(Answer::new(body, call, is_grpc))))

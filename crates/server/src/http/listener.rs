@@ -96,8 +96,9 @@ async fn serve_connection(
         let request = Some(request).filter(|_| !caller.account.is_closed());
         let (stage, hosts, under_way) = (stage.borrow().clone(), hosts.clone(), UnderWay::new(counted.clone()));
         async move {
-            let request = request.ok_or("the node closes this connection")?;
-            let answer = Box::pin(routes::answer(stage, &hosts, request.map(Body::new))).await;
+            let closing = "the node closes this connection";
+            let handler = Box::pin(routes::answer(stage, &hosts, request.ok_or(closing)?.map(Body::new)));
+            let answer = call.account().while_open(handler).await.ok_or(closing)?;
             drop(under_way);
             Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
         }
