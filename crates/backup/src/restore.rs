@@ -48,7 +48,14 @@ pub struct Plan<'a> {
 /// If there is no finished backup, if it lacks records just before `until` or has none before it, or if `until` is an
 /// offset inside a batch or names no partition of the backup.
 pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>, Error> {
-    let (Manifest { cluster_id, chunks, .. }, _) = Manifest::read_finished(target).await?;
+    let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
+    // The clocks of the cluster and of the backup's machine may differ, so the later one counts.
+    let end_ms = chunks.last().map_or(0, |last| last.after.time_ms).max(finished.time_ms);
+    if let Some(until) = until.as_ref().filter(|until| matches!(until, Until::Time(ms) if *ms > end_ms + 1)) {
+        return Err(
+            until.not_covered(format!("it ends at the time {end_ms} ms; leave out the time to restore all of it"))
+        );
+    }
     let (at, mut last) = match (&until, chunks.last()) {
         (_, None) => return Err(Error::NoBackup { target: target.to_string() }),
         (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),

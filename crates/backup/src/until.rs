@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_log::{Outcome, PartitionId, TopicInfo};
+use seedlog_log::{Command, Outcome, PartitionId, TopicInfo};
 use std::fmt;
 
 /// Where the restored log ends. All topics are restored as they were at this moment. A batch is restored completely or
@@ -22,6 +22,8 @@ pub enum Until {
     },
     /// The log has only what happened before this time, in milliseconds since 1970.
     Time(u64),
+    /// The log ends just before the last deletion of a topic with this name.
+    Deletion(String),
 }
 
 impl Until {
@@ -29,6 +31,7 @@ impl Until {
     pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<(usize, Chunk), Error> {
         let (name, number, offset) = match self {
             Until::Time(time_ms) => return self.find_time(target, chunks, *time_ms).await,
+            Until::Deletion(name) => return self.find_deletion(target, chunks, name).await,
             Until::Offset { topic, partition, offset } => (topic, *partition, *offset),
         };
         // The id of the partition, and its next offset before the chunk that was read last.
@@ -72,6 +75,22 @@ impl Until {
         Ok((at, chunk))
     }
 
+    /// A time cannot name this moment, because the last records may have the same append time as the deletion.
+    async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
+        for (at, info) in chunks.iter().enumerate().rev() {
+            let mut chunk = info.read(target).await?;
+            let deletions = chunk.outcomes().filter(|(entry, outcome)| {
+                matches!(outcome, Outcome::Topic(topic) if topic.name == name)
+                    && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
+            });
+            if let Some(deletion) = deletions.last().map(|(entry, _)| entry.id) {
+                chunk.end_before(|fold| fold.last == Some(deletion));
+                return Ok((at, chunk));
+            }
+        }
+        Err(self.not_covered("it has no such deletion; take one more backup if the deletion is new".to_owned()))
+    }
+
     pub(crate) fn not_covered(&self, why: String) -> Error {
         Error::NotCovered { until: self.to_string(), why }
     }
@@ -84,6 +103,7 @@ impl fmt::Display for Until {
             Until::Offset { topic, partition: Some(partition), offset } => {
                 write!(f, "before offset {offset} in partition {partition} of {topic:?}")
             }
+            Until::Deletion(name) => write!(f, "before the deletion of {name:?}"),
             Until::Time(time_ms) => write!(f, "before the time {time_ms} ms"),
         }
     }

@@ -22,9 +22,8 @@ The command writes the data directory of a new node, which is the only voter of 
 offsets, times and producers. Start a node with this data directory, then let other nodes with empty directories
 join it. Nodes of the old cluster cannot join.
 
---until-offset and --until-time undo a mistake: all topics are restored as they were at that moment. To undo a
-trim, give the offset at which the partition ended at that time. An offset inside a batch is refused. To get a
-deleted topic back, give the time of the deletion, which `seedlog backup verify` shows.
+The --until flags undo a mistake: all topics are restored as they were at that moment. To undo a trim, give the
+offset at which the partition ended at that time. An offset inside a batch is refused.
 
 Examples:
   seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
@@ -53,6 +52,10 @@ pub struct Restore {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until_time: Option<Moment>,
 
+    /// End all topics just before the last deletion of this topic
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["until_offset", "until_time"])]
+    pub until_deletion: Option<String>,
+
     /// The name that the node will have, as for `seedlog agent` [default: the name of this machine]
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
@@ -68,7 +71,8 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
     });
     let topic = args.topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned());
     let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
-    let plan = plan(&mut target, offset.or(time)).await.map_err(Failure::new)?;
+    let plan =
+        plan(&mut target, offset.or(time).or(args.until_deletion.map(Until::Deletion))).await.map_err(Failure::new)?;
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let begun = blocking({

@@ -274,6 +274,9 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     assert_eq!(restored("--until-time", &second, "before"), (0, 3));
     let beyond = refused(&["backup", "restore", &target, &scratch.path("never"), "--until-offset", "7"]);
     assert!(beyond.contains("it ends at offset 6"), "{beyond}");
+    let later =
+        refused(&["backup", "restore", &target, &scratch.path("never"), "--until-time", "2100-01-01T00:00:00Z"]);
+    assert!(later.contains("it ends at the time"), "{later}");
 }
 
 #[test]

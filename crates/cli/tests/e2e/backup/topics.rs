@@ -23,9 +23,9 @@ fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
     assert_eq!([&topics[1]["partitions"], &topics[2]["partitions"]], [&json!([{ "records": [] }, one]), &json!([one])]);
     assert_eq!([&topics[1]["deleted"], &topics[2]["deleted"]], [true, false]);
 
-    let listed = text(&must(&["backup", "verify", &target], b""));
-    let deleted = listed.lines().find(|line| line.starts_with("orders")).unwrap().rsplit(' ').next().unwrap();
-    must(&["backup", "restore", &target, &before, "--until-time", deleted], b"");
+    let said = refused(&["backup", "restore", &target, &before, "--until-deletion", "default"]);
+    assert!(said.contains("no such deletion"), "{said}");
+    must(&["backup", "restore", &target, &before, "--until-deletion", "orders"], b"");
     let restored = start(&before);
     at(&node, "topic delete orders --yes");
     at(&node, &format!("mirror --from {} -t orders --once", restored.rpc));
