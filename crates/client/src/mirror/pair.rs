@@ -55,6 +55,12 @@ impl Pair {
         self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
     }
 
+    /// Whether the copy has got records since it was `earlier`.
+    pub fn has_other_ends_than(&self, earlier: &Topic) -> bool {
+        let end = |topic: &Topic| topic.partitions.iter().map(|it| u128::from(it.next_offset)).sum::<u128>();
+        self.copy.as_ref().is_some_and(|copy| end(copy) != end(earlier))
+    }
+
     /// Whether a partition of the copy has ever had a record.
     pub fn has_copied(&self) -> bool {
         self.copy.iter().flat_map(|copy| &copy.partitions).any(|partition| partition.last_time_ms != 0)

@@ -4,7 +4,7 @@ use super::look::Claimed;
 use super::pair::{Pair, PartitionStanding};
 use super::{Mirror, MirrorError, News, Side};
 use crate::cluster::{PAUSE_LEAST, next_pause};
-use seedlog_api::v1::TopicChange;
+use seedlog_api::v1::{Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
 
@@ -49,7 +49,7 @@ impl Mirror {
         }
     }
 
-    /// Returns the number of partitions that had records to copy.
+    /// Returns 0 if no partition had records to copy.
     async fn round(&self, run: &mut Run, tell: Tell<'_>) -> Result<usize, MirrorError> {
         if run.first_ends.is_none() {
             self.find_named().await?;
@@ -73,7 +73,12 @@ impl Mirror {
         });
         let mut turns = Vec::new();
         for pair in &mut pairs {
+            let checked = pair.copy.clone();
             let id = self.claim(pair).await?;
+            if let Some(checked) = checked.filter(|checked| pair.has_other_ends_than(checked)) {
+                self.check_claim(&run.claimed, checked).await?;
+                return Ok(1);
+            }
             run.claimed.insert(pair.source.name.clone(), id);
             let pair = &*pair;
             for mut standing in pair.partitions() {
@@ -100,6 +105,20 @@ impl Mirror {
             Some(copy) => return Ok(copy.id),
         };
         Ok(pair.copy.insert(changed.map_err(MirrorError::at(Side::Destination))?).id)
+    }
+
+    /// Another program has written to the copy between its check and the claim. If the new records are not those of the
+    /// source, gives the topic back as it was.
+    async fn check_claim(&self, claimed: &Claimed, checked: Topic) -> Result<(), MirrorError> {
+        let looked = self.look(claimed, true).await.map(drop);
+        if let Err(MirrorError::Diverged { topic, .. } | MirrorError::SourceIsShorter { topic, .. }) = &looked
+            && *topic == checked.name
+        {
+            let back = TopicChange { mirror_of: Some(checked.mirror_of), ..TopicChange::default() };
+            let copy = self.destination.topic(topic).topic_id(checked.id);
+            copy.set_topic(back).await.map_err(MirrorError::at(Side::Destination))?;
+        }
+        looked
     }
 
     /// Moves the copy to the first offset of the source, if the copy ends before it.

@@ -35,10 +35,11 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The last record of a partition to which the producer has written. `None` also if the cluster does not answer.
+    /// The newest record of the partitions to which the producer has written. `None` also if the cluster does not answer.
     pub async fn of(cluster: &Cluster, state: &State) -> Option<Witness> {
-        let partition = state.sent_records.iter().position(|records| *records > 0)?;
-        let end = *cluster.describe().await.ok()?.topic?.partitions.get(partition)?;
+        let ends = cluster.describe().await.ok()?.topic?.partitions.into_iter().enumerate();
+        let written = ends.filter(|(partition, _)| state.sent_records.get(*partition).is_some_and(|sent| *sent > 0));
+        let (partition, end) = written.max_by_key(|(_, end)| end.last_time_ms)?;
         let offset = end.next_offset.checked_sub(1)?;
         Some(Witness { partition: partition as u32, offset, append_time_ms: end.last_time_ms })
     }

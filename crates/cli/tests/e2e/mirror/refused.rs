@@ -5,6 +5,8 @@ use super::side::{produce, within};
 use crate::cluster::signal;
 use crate::node::{Node, SOON, must, run, seedlog, text};
 use crate::process::Process;
+use seedlog_client::Cluster;
+use seedlog_client::mirror::{MirrorError, MirrorOptions, News};
 use serde_json::{Value, json};
 
 fn mirror<'a>(from: &'a Node, to: &'a Node, more: &[&'a str]) -> Vec<&'a str> {
@@ -39,6 +41,24 @@ fn at(node: &Node, command: &str) -> String {
 #[track_caller]
 fn has(said: &str, wanted: &str) {
     assert!(said.contains(wanted), "{said}");
+}
+
+#[tokio::test]
+async fn a_topic_that_gets_a_record_of_its_own_just_before_the_mirror_takes_it_stays_as_it_is() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    produce(&a.rpc, &["a0"]);
+    let [from, to] = [&a, &b].map(|node| Cluster::connect([node.rpc.clone()]).unwrap());
+    let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
+    let rpc = b.rpc.clone();
+    let write = |news| {
+        if let News::Began(_) = news {
+            produce(&rpc, &["b0"]);
+        }
+    };
+    let ended = seedlog_client::mirror::Mirror::new(from, to, options).run(write).await;
+    assert!(matches!(ended, Err(MirrorError::Diverged { offset: 0, .. })), "{ended:?}");
+    produce(&b.rpc, &["b1"]);
+    assert_eq!(values(&b), "b0\nb1\n");
 }
 
 #[test]
