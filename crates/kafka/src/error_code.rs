@@ -53,6 +53,11 @@ codes! {
 }
 
 impl ErrorCode {
+    /// Such as `OFFSET_OUT_OF_RANGE`. `UNKNOWN` for a code that seedlog does not send.
+    pub fn name(self) -> &'static str {
+        CODES.iter().find(|(code, ..)| *code == self).map_or("UNKNOWN", |(_, name, _)| name)
+    }
+
     /// Whether Kafka's clients send the request again after this error.
     pub fn is_retriable(self) -> bool {
         CODES.iter().any(|(code, _, is_retriable)| *code == self && *is_retriable)
@@ -61,8 +66,7 @@ impl ErrorCode {
 
 impl fmt::Debug for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = CODES.iter().find(|(code, ..)| code == self).map_or("error", |(_, name, _)| name);
-        write!(f, "{name} ({})", self.0)
+        write!(f, "{} ({})", self.name(), self.0)
     }
 }
 

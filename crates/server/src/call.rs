@@ -269,6 +269,7 @@ impl Drop for Call {
                 caller = caller.identity.as_ref().map(|identity| identity.subject.as_str()),
                 address = caller.address.map(tracing::field::display),
                 code = code_name(self.code),
+                reason = (self.code != Code::Ok).then_some(&*self.reason),
                 duration_us = (ended - self.began).as_micros() as u64,
                 trace_id = trace_id.map(|id| format!("{id:032x}")),
                 "a call has ended"

@@ -87,10 +87,15 @@ impl Service {
 
     /// Whether the caller may learn that `topic` exists. The answer no does not count as a refused call.
     pub(crate) fn may_see(&self, topic: &str) -> bool {
+        self.may(&ANY, topic)
+    }
+
+    /// Whether the caller may do one of the `actions` with `topic`. The answer no is neither counted nor logged.
+    pub(crate) fn may(&self, actions: &[Action], topic: &str) -> bool {
         let Some(acl) = self.acl() else { return true };
         let client = self.caller().identity.as_ref().filter(|identity| identity.is_client);
         let client = client.map(|client| Identity::new(&client.subject));
-        client.is_some_and(|client| ANY.iter().any(|action| acl.allows(&client, *action, topic)))
+        client.is_some_and(|client| actions.iter().any(|action| acl.allows(&client, *action, topic)))
     }
 
     /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// Runs `test` with a connection to a new node, and the node's address. A segment has four entries.
 async fn with_node(test: impl AsyncFnOnce(Connection, &str)) {
     let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
-    config.log.index_rows_max = 4;
+    (config.log.index_rows_max, config.limits.wait_ms_max) = (4, 3_600_000);
     let node = Agent::start(config, Arc::new(SimDisk::new(1))).await.unwrap();
     node.node().monitor().ready().await.unwrap();
     let address = node.rpc_addr().to_string();
@@ -151,6 +151,31 @@ async fn a_fetch_waits_at_the_end_gets_a_large_first_batch_whole_and_is_refused_
             reader.send(&fetch(offset, 1, 0)).await.unwrap();
             assert_eq!(fetched(&mut reader).await.error, wanted, "{offset}");
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_fetch_stops_waiting_when_its_client_closes_the_connection() {
+    with_node(async |_, address| {
+        let (mut reader, mut writer) = Dialer::default().connect(address).await.unwrap();
+        writer.write(&request_frame(&fetch(0, 1, i32::MAX), 4, 0, "")).await.unwrap();
+        writer.close().await.unwrap();
+        while reader.read(1).await.is_ok() {}
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_response_to_a_request_with_many_bad_parts_is_small() {
+    with_node(async |mut connection, _| {
+        let partitions = vec![ProducePartition::default(); 30_000];
+        let topics = vec![ByTopic { name: "\x1f".repeat(249), partitions }];
+        let response = connection.call(&ProduceRequest { topics, ..ProduceRequest::default() }).await.unwrap();
+        let parts = &response.topics[0].partitions;
+        assert!(parts.iter().all(|part| part.error == ErrorCode::INVALID_TOPIC_EXCEPTION));
+        let bytes: usize = parts.iter().flat_map(|part| &part.error_message).map(String::len).sum();
+        assert!((1..100_000).contains(&bytes), "{bytes}");
     })
     .await;
 }

@@ -2,7 +2,9 @@
 
 use bytes::{BufMut as _, Bytes};
 use std::io;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter,
+};
 
 /// The direction from the other side.
 pub struct ByteReader(BufReader<Box<dyn AsyncRead + Send + Sync + Unpin>>);
@@ -16,6 +18,12 @@ pub(super) fn split(socket: impl AsyncRead + AsyncWrite + Send + Sync + 'static)
 }
 
 impl ByteReader {
+    /// Returns when a byte has arrived, or the connection has ended. Takes no byte.
+    pub async fn readable(&mut self) {
+        // The next read gets the error.
+        let _ = self.0.fill_buf().await;
+    }
+
     /// Returns exactly `length` bytes, and takes their memory at once. A cancelled call loses bytes.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use seedlog_kafka::messages::{
     ResourceResult, Synonym,
 };
 use seedlog_log::{Settings, TopicChange};
+use seedlog_runtime::yield_now;
 
 pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let mut response = DescribeConfigsResponse::default();
@@ -20,11 +21,8 @@ pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) ->
             Ok(configs) => (configs, None),
             Err(error) => (Vec::new(), Some(error)),
         };
-        handler.count(configs.len() * ELEMENT_BYTES);
-        if handler.charge.account().is_closed() {
-            // The node needs the memory, and drops this future with its connection.
-            return std::future::pending().await;
-        }
+        handler.count(configs.len() * ELEMENT_BYTES).await;
+        yield_now().await;
         configs.retain(|it| names.as_ref().is_none_or(|names| names.is_empty() || names.contains(&it.config.name)));
         for it in &mut configs {
             it.documentation.take_if(|_| !request.include_documentation);
@@ -40,13 +38,13 @@ async fn configs(handler: &Handler, resource: &Resource) -> Result<Vec<Described
     let (service, is_topic) = (&handler.service, resource.kind == Resource::TOPIC);
     let current = match resource.kind {
         Resource::TOPIC => {
-            let opened = handler.open(None, &resource.name)?;
+            let opened = handler.open(None, &resource.name).await?;
             handler.topic(&opened).await?.settings().ok_or_else(|| opened.deleted())?
         }
         Resource::BROKER => {
-            service
-                .open_status()
-                .map_err(|cause| KafkaError { code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, cause })?;
+            handler.confirm().await.map_err(|it| {
+                it.replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+            })?;
             Settings::default()
         }
         other => {

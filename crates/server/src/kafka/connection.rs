@@ -98,7 +98,9 @@ impl Connection {
             Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
             Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
             Api::InitProducerId => respond!(produce::init_producer_id),
-            Api::Fetch => respond!(|handler, request| fetch::fetch(handler, request, has_fetched).await),
+            Api::Fetch => {
+                respond!(|handler, request| fetch::fetch(handler, request, has_fetched, frame.followed()).await)
+            }
             Api::ListOffsets => respond!(offsets::list_offsets),
             Api::CreateTopics => respond!(topics::create),
             Api::CreatePartitions => respond!(topics::create_partitions),

@@ -1,8 +1,10 @@
 //! Translates the errors of the API into Kafka's codes. The code decides what a client does next, so each uncertain
 //! outcome gets a code that clients retry.
 
+use crate::call::Failed;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
+use std::borrow::Cow;
 
 /// Why a request, or one part of it, failed.
 #[derive(Debug, Clone)]
@@ -26,6 +28,14 @@ impl KafkaError {
     /// The same error for an API whose clients know only `code` as a reason to try again.
     pub fn retried_as(self, code: ErrorCode) -> KafkaError {
         KafkaError { code: if self.code.is_retriable() { code } else { self.code }, ..self }
+    }
+}
+
+impl Failed for KafkaError {
+    /// The reason of an error that only Kafka's protocol has is the name of its code.
+    fn code_and_reason(&self) -> (tonic::Code, Cow<'static, str>) {
+        let (code, reason) = self.cause.code_and_reason();
+        (code, if matches!(self.cause, ApiError::Malformed { .. }) { self.code.name().into() } else { reason })
     }
 }
 

@@ -17,6 +17,7 @@ use seedlog_raft::Partition;
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{buggify, clock, select};
+use std::pin::pin;
 use std::time::Duration;
 
 /// The memory of a batch beside its bytes.
@@ -38,8 +39,14 @@ struct Size {
     max: usize,
 }
 
-/// `is_confirmed` says whether the leader has confirmed an earlier fetch of this connection.
-pub async fn fetch(handler: &mut Handler, request: FetchRequest, is_confirmed: &mut bool) -> FetchResponse {
+/// `is_confirmed` says whether the leader has confirmed an earlier fetch of this connection. `interruption` ends the
+/// wait: a connection that its client has closed must not keep its memory, and a further request must not wait.
+pub async fn fetch(
+    handler: &mut Handler,
+    request: FetchRequest,
+    is_confirmed: &mut bool,
+    interruption: impl Future<Output = ()>,
+) -> FetchResponse {
     if request.session_epoch > 0 {
         let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog has no fetch sessions");
         return FetchResponse { error: handler.code(error), ..FetchResponse::default() };
@@ -53,6 +60,7 @@ pub async fn fetch(handler: &mut Handler, request: FetchRequest, is_confirmed: &
         }
     }
     let mut size = Size { bytes: 0, max: bytes(request.max_bytes).min(Budget::current().fetch_bytes()) };
+    let mut interruption = pin!(interruption);
     loop {
         let is_complete = read_all(handler, &mut cursors, &mut size).await;
         if is_complete || size.bytes >= bytes(request.min_bytes) {
@@ -63,6 +71,7 @@ pub async fn fetch(handler: &mut Handler, request: FetchRequest, is_confirmed: &
             cursors.iter().flatten().map(|it| it.partition.wait_for(it.next)).collect();
         select! {
             () = clock::sleep_until(deadline) => break,
+            () = &mut interruption => break,
             () = handler.service.stopping().wait() => break,
             _ = handler.service.monitor().out_of_service() => break,
             Some(()) = grown.next() => if handler.service.monitor().stop_reason().is_some() {
@@ -140,11 +149,16 @@ impl<'a> Cursor<'a> {
             return Ok(self.next < end);
         }
         // The access control list may have changed during the wait.
-        handler.open(Some(Action::Consume), self.name)?;
+        handler.open(Some(Action::Consume), self.name).await?;
         let records_max = if buggify!("few_records") { 1 } else { READ_RECORDS_MAX };
+        handler.count(0).await;
         let read = self.partition.read(self.next, records_max, room.max(1)).await;
-        let (shows_append_time, mut memory) = (self.partition.shows_append_time(), 0);
-        for stored in read.map_err(|error| handler.service.read_error(error, self.name))? {
+        let read = read.map_err(|error| handler.service.read_error(error, self.name))?;
+        // The encoded response is a second copy, and a batch with its append time a third one.
+        let shows_append_time = self.partition.shows_append_time();
+        let memory: usize = read.iter().map(|stored| stored.batch.bytes().len() + BATCH_BYTES).sum();
+        handler.count(memory * (2 + usize::from(shows_append_time))).await;
+        for stored in read {
             let (length, next) = (stored.batch.bytes().len(), stored.next_offset());
             if size.bytes > 0 && size.bytes + length > size.max {
                 // Further partitions would probably be read for nothing.
@@ -154,12 +168,10 @@ impl<'a> Cursor<'a> {
             handler.service.traffic().consumed.add(next - self.next, (length - HEADER_BYTES) as u64);
             (self.next, self.room) = (next, self.room.saturating_sub(length));
             size.bytes += length;
-            memory += length + BATCH_BYTES;
             let StoredBatch { first_offset, append_time_ms, batch, .. } = stored;
             let batch = if shows_append_time { batch.with_append_time(append_time_ms.cast_signed()) } else { batch };
             self.batches.0.push((first_offset.cast_signed(), batch));
         }
-        handler.count(memory);
         Ok(self.next < end)
     }
 

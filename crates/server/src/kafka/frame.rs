@@ -66,6 +66,11 @@ impl<'a> Frame<'a> {
         self.reader.read(length).await
     }
 
+    /// Returns when the client has sent a further request, or has closed the connection. This frame must be read whole.
+    pub async fn followed(&mut self) {
+        self.reader.readable().await;
+    }
+
     pub async fn skip(&mut self, mut length: usize) -> io::Result<()> {
         while length > 0 {
             length -= self.bytes(length.min(RESERVED_FROM_BYTES)).await?.len();
@@ -74,7 +79,7 @@ impl<'a> Frame<'a> {
     }
 
     /// Reads all that follows the header. The charge counts the memory of the result.
-    pub async fn message<M: Wire>(mut self, service: &Service) -> io::Result<(M, Charge)> {
+    pub async fn message<M: Wire>(&mut self, service: &Service) -> io::Result<(M, Charge)> {
         let (length, account) = (self.left, &service.caller().account);
         let has_no_rights = length >= RESERVED_FROM_BYTES && service.open_status().is_err();
         let max = if has_no_rights { RESERVED_FROM_BYTES - 1 } else { MESSAGE_BYTES_MAX };

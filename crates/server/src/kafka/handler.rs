@@ -1,4 +1,7 @@
 //! [`Handler`]: the state of one request. A request has many parts, and each part has its own outcome.
+//!
+//! A small request can have 32,768 parts. So a part must cost little: the handler lets other tasks run in between, logs
+//! only the first refusal of the access control list, and gives only the first failures a message.
 
 use super::error::KafkaError;
 use crate::call::{Call, Method};
@@ -9,7 +12,16 @@ use seedlog_auth::Action;
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_raft::Topic;
 use seedlog_runtime::memory::Charge;
+use seedlog_runtime::yield_now;
+use std::future::{pending, poll_fn};
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+
+/// After so many parts, the handler lets other tasks run.
+const PARTS_IN_A_ROW: usize = 16;
+/// The most error messages in a response. Further failures have only their code.
+const MESSAGES_MAX: usize = 256;
 
 pub struct Handler {
     pub service: Service,
@@ -20,34 +32,56 @@ pub struct Handler {
     /// The leader's answer, once this request has asked for it.
     confirmation: OnceLock<Result<(), ApiError>>,
     /// The first failure of a part is the outcome of the call in metrics, logs and traces.
-    failure: OnceLock<ApiError>,
+    failure: OnceLock<KafkaError>,
+    parts: AtomicUsize,
+    messages: AtomicUsize,
+    was_denied: AtomicBool,
 }
 
 impl Handler {
     pub fn begin(service: &Service, api: Api, version: i16) -> Handler {
         let call = Call::begin(service, Method::Kafka(api), |_| None);
         let (service, charge) = (service.clone().within(&call), service.caller().account.charge(0));
-        Handler { service, version, call, charge, confirmation: OnceLock::new(), failure: OnceLock::new() }
+        let (confirmation, failure) = (OnceLock::new(), OnceLock::new());
+        Handler {
+            service,
+            version,
+            call,
+            charge,
+            confirmation,
+            failure,
+            parts: 0.into(),
+            messages: 0.into(),
+            was_denied: false.into(),
+        }
     }
 
     pub fn end(self) {
         self.call.end(self.failure.get());
     }
 
-    /// Counts further memory until the request ends.
-    pub fn count(&mut self, bytes: usize) {
+    /// Counts further memory until the request ends. Returns when the request may take it.
+    pub async fn count(&mut self, bytes: usize) {
         self.charge.set(self.charge.bytes() + bytes);
+        let account = self.charge.account();
+        if account.is_closed() {
+            // The node needs the memory, and drops this future with its connection.
+            return pending().await;
+        }
+        poll_fn(|context| account.poll_turn(context)).await;
     }
 
     /// Notes the failure of a part, and returns its code.
     pub fn code(&self, error: KafkaError) -> ErrorCode {
-        self.failure.get_or_init(|| error.cause);
-        error.code
+        let code = error.code;
+        self.failure.get_or_init(|| error);
+        code
     }
 
     /// As [`Handler::code`], with the message, for a part that may have succeeded.
     pub fn report(&self, error: Option<KafkaError>) -> (ErrorCode, Option<String>) {
-        let message = error.as_ref().map(|error| error.cause.to_string());
+        let has_message = |_: &&KafkaError| self.messages.fetch_add(1, Relaxed) < MESSAGES_MAX;
+        let message = error.as_ref().filter(has_message).map(|error| error.cause.to_string());
         (error.map_or(ErrorCode::NONE, |error| self.code(error)), message)
     }
 
@@ -66,9 +100,20 @@ impl Handler {
     }
 
     /// Opens a topic for `action`, or to describe it. Here the empty name does not mean `default`.
-    pub fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
+    pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
+        if self.parts.fetch_add(1, Relaxed) % PARTS_IN_A_ROW == PARTS_IN_A_ROW - 1 {
+            yield_now().await;
+        }
         check_topic_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, bad))?;
-        Ok(action.map_or_else(|| self.service.open_to_describe(name), |action| self.service.open(action, name))?)
+        let service = &self.service;
+        if self.was_denied.load(Relaxed) && !action.map_or_else(|| service.may_see(name), |it| service.may(&[it], name))
+        {
+            return Err(
+                ApiError::PermissionDenied { what: "the access control list does not allow this".into() }.into()
+            );
+        }
+        let opened = action.map_or_else(|| service.open_to_describe(name), |action| service.open(action, name));
+        Ok(opened.inspect_err(|_| self.was_denied.store(true, Relaxed))?)
     }
 
     /// The topic according to the leader.
@@ -81,7 +126,7 @@ impl Handler {
 
     /// The partition according to this node. Only the leader can say that a partition does not exist.
     pub async fn partition(&self, action: Option<Action>, name: &str, number: i32) -> Result<Target, KafkaError> {
-        let (opened, number) = (self.open(action, name)?, Some(number.cast_unsigned()));
+        let (opened, number) = (self.open(action, name).await?, Some(number.cast_unsigned()));
         if let Some(Ok(target)) = opened.local(None).map(|topic| opened.partition_of(&topic, number)) {
             return Ok(target);
         }

@@ -59,10 +59,10 @@ async fn partitions(
     creates: bool,
     failed_creation: &mut Option<KafkaError>,
 ) -> Result<u32, KafkaError> {
-    let found = handler.topic(&handler.open(None, name)?).await;
+    let found = handler.topic(&handler.open(None, name).await?).await;
     if found.is_err()
         && creates
-        && let Ok(opened) = handler.open(Some(Action::Produce), name)
+        && let Ok(opened) = handler.open(Some(Action::Produce), name).await
     {
         failed_creation.clone().map_or(Ok(()), Err)?;
         let failed = |error| KafkaError::from(error).retried_as(ErrorCode::LEADER_NOT_AVAILABLE);
@@ -86,9 +86,9 @@ pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> F
     FindCoordinatorResponse { error, error_message, ..FindCoordinatorResponse::default() }
 }
 
-/// The response has no message, but clients print the list of mechanisms.
+/// The response has no message, but clients print the list of mechanisms. librdkafka prints 32 characters.
 pub fn sasl_handshake(handler: &Handler, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
-    let what = "none (seedlog has no SASL: use security.protocol SSL with a client certificate, or PLAINTEXT)";
+    let what = "none (seedlog has no SASL)";
     let error = handler.code(KafkaError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, what));
     SaslHandshakeResponse { error, mechanisms: vec![what.to_owned()] }
 }

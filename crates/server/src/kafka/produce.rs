@@ -80,13 +80,14 @@ impl Writes {
     pub async fn produce(&self, mut handler: Handler, mut frame: Frame<'_>, responses: &Responses) -> io::Result<()> {
         let options: ProduceOptions = frame.field().await?;
         let mut refusal = check_options(&options, handler.version).err();
-        let (mut topics, mut elements) = (Vec::new(), frame.length("number of topics", ELEMENTS_MAX).await?);
-        for _ in 0..elements {
+        let count = frame.length("number of topics", ELEMENTS_MAX).await?;
+        let (mut topics, mut elements) = (Vec::new(), count);
+        for _ in 0..count {
             let (name, mut partitions): (String, _) = (frame.field().await?, Vec::new());
-            handler.count(ELEMENT_BYTES + name.len());
+            handler.count(ELEMENT_BYTES + name.len()).await;
             for _ in 0..frame.length("number of partitions", ELEMENTS_MAX - elements).await? {
                 elements += 1;
-                handler.count(2 * ELEMENT_BYTES);
+                handler.count(2 * ELEMENT_BYTES).await;
                 let number = frame.field().await?;
                 let proposed = match read_batch(&handler, &mut frame, &name, number, refusal.as_ref()).await? {
                     Ok((target, bytes, _reservation)) => self.propose(&handler, &name, target, bytes, responses).await,
@@ -214,7 +215,9 @@ async fn outcome(
     let produced = pending.outcome().await.map_err(|error| failure(service.produce_error(error, &name), count))?;
     let offset = service.appended(produced, &target, bytes).offset;
     let mut log_append_time_ms = -1;
+    // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
     if target.partition.shows_append_time()
+        && !produced.repeated
         && let Ok([stored]) = Box::pin(target.partition.read(offset, 1, 1)).await.as_deref()
     {
         log_append_time_ms = stored.append_time_ms.cast_signed();

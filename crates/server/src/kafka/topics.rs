@@ -27,7 +27,7 @@ pub async fn create(handler: &Handler, request: CreateTopicsRequest) -> CreateTo
 }
 
 async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) -> Result<(), KafkaError> {
-    let opened = handler.open(Some(Action::Admin), &topic.name)?;
+    let opened = handler.open(Some(Action::Admin), &topic.name).await?;
     handler.confirm().await?;
     check_unassigned(&topic.assignments)?;
     let (factor, voters) = (topic.replication_factor, settings::voters(&handler.service));
@@ -63,7 +63,7 @@ pub async fn set(
     validate_only: bool,
     change: impl FnOnce(&Topic) -> Result<TopicChange, KafkaError>,
 ) -> Result<(), KafkaError> {
-    let opened = handler.open(Some(Action::Admin), name)?;
+    let opened = handler.open(Some(Action::Admin), name).await?;
     let topic = handler.topic(&opened).await?;
     let change = change(&topic)?;
     if validate_only {
@@ -102,7 +102,7 @@ pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTo
 }
 
 async fn delete_one(handler: &Handler, name: &str) -> Result<(), KafkaError> {
-    let topic_id = Some(handler.topic(&handler.open(Some(Action::Admin), name)?).await?.id());
+    let topic_id = Some(handler.topic(&handler.open(Some(Action::Admin), name).await?).await?.id());
     handler.service.delete_topic(DeleteTopicRequest { topic: name.to_owned(), topic_id }).await?;
     Ok(())
 }

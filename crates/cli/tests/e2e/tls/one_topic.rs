@@ -3,9 +3,12 @@
 use super::Secured;
 use super::requests::{grpc, http_text, produce};
 use super::table::{FOR_EVERYONE, TABLE};
-use crate::node::{must, text};
+use crate::cluster::within;
+use crate::node::{SOON, must, text};
 use seedlog_api::v1::ProduceRequest;
 use seedlog_api::v1::log_client::LogClient;
+use seedlog_client::kafka::messages::MetadataRequest;
+use seedlog_client::kafka::{Connection, ErrorCode};
 use tonic::Code;
 
 /// So similar to `orders` that a node would suggest it.
@@ -41,6 +44,20 @@ fn the_commands_work_with_rights_for_one_topic() {
         assert!(!run(command).contains("default"), "{command}");
     }
     assert!(!node.stderr().contains("audit"), "{}", node.stderr());
+}
+
+#[tokio::test]
+async fn a_kafka_request_for_many_foreign_topics_is_one_line_of_the_audit_log() {
+    let Secured { node, certs, .. } = &start();
+    let mut connection = Connection::open(&certs.dialer("shop"), &node.rpc).await.unwrap();
+    let names = (0..1000).map(|number| format!("other-{number}")).chain(["default", "orders"].map(String::from));
+    let request = MetadataRequest { topics: Some(names.collect()), ..MetadataRequest::default() };
+    let mut topics = connection.call(&request).await.unwrap().topics;
+    assert_eq!(topics.pop().unwrap().error, ErrorCode::NONE);
+    assert!(topics.iter().all(|topic| topic.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    // The log keeps its order, so the refusals come before this line.
+    within(SOON, || node.stderr().contains("has created a topic").then_some(()));
+    assert_eq!(node.stderr().matches("audit").count(), 1, "{}", node.stderr());
 }
 
 #[tokio::test]
