@@ -75,7 +75,7 @@ pub struct Flags {
           default_missing_value = "true", default_value = "false", value_name = "true|false")]
     pub leave_on_terminate: String,
 
-    /// Let the first write to an unknown topic create it, with one partition and no retention
+    /// Let the first write to an unknown topic create it, without retention
     #[arg(long, env = "SEEDLOG_AUTO_CREATE_TOPICS", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", default_value = "true", value_name = "true|false")]
     pub auto_create_topics: String,
@@ -119,7 +119,7 @@ pub struct Flags {
     #[arg(long, env = "SEEDLOG_ADVERTISE_CLIENT_ADDR", value_name = "HOST:PORT", help_heading = "Network")]
     pub advertise_client_addr: Option<String>,
 
-    /// Port for gRPC; 0 takes a free port
+    /// Port for gRPC and Kafka's protocol; 0 takes a free port
     #[arg(long, env = "SEEDLOG_RPC_PORT", default_value = "8400", value_name = "PORT", help_heading = "Network")]
     pub rpc_port: String,
 

@@ -101,7 +101,7 @@ fn say_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) ->
     } else {
         let http = agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}"));
         let (rpc, dir) = (agent.rpc_addr(), data_dir.display());
-        tell("INFO", format_args!("ready: {node_name} serves gRPC {rpc}{http}; data in {dir}"));
+        tell("INFO", format_args!("ready: {node_name} serves gRPC and Kafka {rpc}{http}; data in {dir}"));
     }
     Ok(())
 }

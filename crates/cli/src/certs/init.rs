@@ -20,7 +20,7 @@ pub const SERVER: &str = "server";
 pub const VALID_FOR_MS: u64 = 365 * 24 * 3600 * 1000;
 
 const POLICY: &str = "\
-# subject, log (* for every log), action: produce, consume, admin or peer (to take part as a node)
+# subject, topic (* for all), action: produce, consume, admin or peer (to take part as a node)
 p, server, *, peer
 p, root, *, produce
 p, root, *, consume

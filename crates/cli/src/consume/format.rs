@@ -1,4 +1,4 @@
-//! `--format`: the letters are those of kcat.
+//! `--format`: the letters mean the same as in kcat.
 
 use crate::escapes::escaped;
 use seedlog_client::Record;

@@ -256,7 +256,7 @@ impl Cluster<'_> {
         for (number, (place, child)) in self.places.iter().zip(&self.children).enumerate() {
             let leads = if number == leader { ", leads" } else { "" };
             let (rpc, http, pid) = (place.rpc_addr(), place.http_addr, child.pid());
-            let _ = writeln!(text, "  {}  gRPC {rpc}, HTTP {http}, process {pid}{leads}", place.name);
+            let _ = writeln!(text, "  {}  gRPC and Kafka {rpc}, HTTP {http}, process {pid}{leads}", place.name);
         }
         let at = |place: &Place| (place.rpc_addr(), place.http_addr);
         let (first, last) = (&self.places[0], &self.places[self.places.len() - 1]);

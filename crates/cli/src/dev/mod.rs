@@ -66,7 +66,7 @@ pub struct Dev {
     #[arg(long, conflicts_with = "data_dir")]
     pub keep: bool,
 
-    /// Port on 127.0.0.1 for gRPC; 0 takes a free port
+    /// Port on 127.0.0.1 for gRPC and Kafka's protocol; 0 takes a free port
     #[arg(long, default_value_t = RPC_PORT, value_name = "PORT")]
     pub rpc_port: u16,
 
@@ -183,7 +183,7 @@ fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>) -> String {
     let page = agent.http_addr().filter(|_| secured.is_none());
     let page = page.map_or_else(String::new, |http| format!("  http://{http} in a browser\n"));
     format!(
-        "\none node on loopback: gRPC {rpc}{}; data in {}{}\n\ntry:\n{page}{http}  \
+        "\none node on loopback: gRPC and Kafka {rpc}{}; data in {}{}\n\ntry:\n{page}{http}  \
          seq 1 100000 | seedlog produce{addr}\n  \
          seedlog consume --from 10 -n 5{addr}\n  \
          seedlog consume --follow{addr}\n  \

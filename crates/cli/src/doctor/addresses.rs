@@ -89,8 +89,8 @@ fn advice(given: &str, members: &[Member], working: &BTreeMap<&str, &str>) -> St
         ),
     };
     format!(
-        "for clients on this machine, {set}. If the address is right, open the way to it, or look again after 10 \
-         seconds: the node may have just stopped. If other nodes do not reach it either, correct --advertise-host"
+        "if the node has just stopped, look again after 10 seconds. Otherwise, for clients on this machine, {set}. If \
+         the address is right, open the way to it. If other nodes do not reach it either, correct --advertise-host"
     )
 }
 
