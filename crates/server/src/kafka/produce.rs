@@ -34,6 +34,8 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The first version of Produce with record batches.
 const BATCHES_FROM_VERSION: i16 = 3;
 
+/// The partition of a batch, its bytes, and their memory.
+type Arrived = (Target, Bytes, Option<Reservation>);
 type Proposed = Result<Proposal, KafkaError>;
 
 struct Proposal {
@@ -90,7 +92,7 @@ impl Writes {
                 handler.count(2 * ELEMENT_BYTES).await;
                 let number = frame.field().await?;
                 let proposed = match read_batch(&handler, &mut frame, &name, number, refusal.as_ref()).await? {
-                    Ok((target, bytes, _reservation)) => self.propose(&handler, &name, target, bytes, responses).await,
+                    Ok(arrived) => self.propose(&handler, &name, arrived, responses).await,
                     Err(refused) => Err(refused),
                 };
                 // Otherwise each further batch would wait for a leader, or for memory, again.
@@ -110,14 +112,16 @@ impl Writes {
         &self,
         handler: &Handler,
         name: &str,
-        target: Target,
-        bytes: Bytes,
+        (target, bytes, mut reservation): Arrived,
         responses: &Responses,
     ) -> Proposed {
         let service = &handler.service;
         let checked = async { service.examine(Batch::parse(bytes)?, check).await }.await.map_err(KafkaError::from);
         let batch = checked.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
         let any_start = batch.producer().is_some_and(|producer| target.partition.is_untracked(producer.id));
+        // The wait lasts while the client reads no response, and other clients must not wait for its reservation.
+        let _charge =
+            reservation.take_if(|_| any_start).map(|_| service.caller().account.charge(2 * batch.bytes().len()));
         if any_start && (responses.drained().await.is_err() || self.has_failed.load(Relaxed)) {
             self.closing.set();
             return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() }.into());
@@ -182,7 +186,7 @@ async fn read_batch(
     name: &str,
     number: i32,
     refusal: Option<&KafkaError>,
-) -> io::Result<Result<(Target, Bytes, Option<Reservation>), KafkaError>> {
+) -> io::Result<Result<Arrived, KafkaError>> {
     let length = frame.length("length of a batch", frame.left()).await?;
     let admitted = async {
         refusal.cloned().map_or(Ok(()), Err)?;
