@@ -11,14 +11,17 @@ use seedlog_runtime::rng::keyed;
 
 /// How often the supervisor checks whether the next step can begin.
 const LOOK_EVERY_MS: u64 = 20;
-/// The size of the records that only the first leader gets.
-const LAST_WORDS_BYTES: usize = 2 << 10;
+/// How many entries only the first leader gets. They are more than a small segment has, so that a repair could take a
+/// whole segment from this leader.
+const UNCOMMITTED_ENTRIES: usize = 42;
 /// Counted when the two nodes are alone.
 const ALONE: &str = "alone_with_an_outvoted_leader";
 
 pub(super) struct Misleading {
     /// The number of the first leader.
     number: u32,
+    /// The index of its first entry that no other node gets.
+    first_uncommitted: u64,
     links: Vec<Link>,
     until_ns: u64,
     alone_ms: u64,
@@ -30,15 +33,28 @@ pub(super) struct Misleading {
 
 impl Supervisor {
     pub(super) fn misled(&mut self, for_ms: u64, alone_ms: u64, down_ms: u64) {
-        let (Some((number, _)), Some(_)) = (self.world.leader(), self.untouched()) else { return };
+        let (Some((number, agent)), Some(_)) = (self.world.leader(), self.untouched()) else { return };
+        let first_uncommitted = agent.node().monitor().observe().last.map_or(0, |last| last.index + 1);
         self.world.fired("misled");
         self.misleading = true;
         let (here, others) = self.sides(&[number]);
         let links = both_ways(between(&here, &others));
         self.links.cut(&links);
-        drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], LAST_WORDS_BYTES)));
+        // Each of these tasks makes three calls.
+        for _ in 0..UNCOMMITTED_ENTRIES / 3 {
+            drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], 0)));
+        }
         let until_ns = now_ns() + for_ms * 1_000_000;
-        self.misleading(Misleading { number, links, until_ns, alone_ms, down_ms, filled: false, alone: false });
+        self.misleading(Misleading {
+            number,
+            first_uncommitted,
+            links,
+            until_ns,
+            alone_ms,
+            down_ms,
+            filled: false,
+            alone: false,
+        });
     }
 
     pub(super) fn misleading(&mut self, mut misleading: Misleading) {
@@ -61,9 +77,9 @@ impl Supervisor {
     }
 
     /// Damages a follower of the new leader: it loses the segment with the committed entries that replace the first
-    /// leader's last entries.
+    /// leader's uncommitted ones.
     fn lose_what_was_outvoted(&mut self, misleading: &mut Misleading) -> Option<usize> {
-        let last = self.world.agent(misleading.number)?.node().monitor().observe().last?;
+        self.world.agent(misleading.number)?;
         let (leader, _) = self.world.leader().filter(|(leader, _)| *leader != misleading.number)?;
         if !misleading.filled {
             misleading.filled = true;
@@ -73,7 +89,8 @@ impl Supervisor {
         let follows = |number: u32| number != leader && number != misleading.number;
         let at = self.nodes.iter().position(|node| follows(node.machine.number) && node.machine.is_up())?;
         self.world.whole_since()?;
-        let settled = self.settled(at).into_iter().find(|settled| settled.entries.contains(&last.index))?;
+        let settled =
+            self.settled(at).into_iter().find(|settled| settled.entries.contains(&misleading.first_uncommitted))?;
         self.crash(at, None);
         self.lose(at, &settled.store, Damage::Lost, &mut keyed(self.plan.seed, &["misled".into()]));
         self.world.fired(ALONE);
