@@ -120,13 +120,15 @@ fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     }
 }
 
-/// Leaders are cut off with entries whose fate they do not know.
+/// Leaders are cut off with entries whose fate they do not know. Then a node leaves, and must learn of its removal.
 fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     for _ in 0..2 {
         plan.then(Target::Leader, Fault::Overtaken { heard_ms: rng.random_range(50..250), for_ms: 4_000 }, 4_500);
         plan.then(Target::Leader, draw("outvoted", plan.nodes, rng), 4_500);
     }
+    plan.trouble_ms += 2_000;
+    plan.then(Target::Node(plan.nodes), Fault::Leave { down_ms: 100 }, 11_000);
 }
 
 /// Retention trims all the time. A follower misses a change of the membership, and gets it only with a snapshot. Later

@@ -50,12 +50,16 @@ impl Maker {
     /// The same with `count` records.
     pub fn call_with(&mut self, count: u32, noted: Produce) -> (CallId, Vec<Record>) {
         let workload = &self.plan.workload;
+        // Only records that no codec can shorten reach the limit for messages.
+        let has_small_messages =
+            self.plan.network.message_bytes_max < crate::plan::Network::default().message_bytes_max;
         let mut values = Vec::new();
         for _ in 0..count {
             let mut value = self.name().into_bytes();
             let length = self.rng.random_range(0..=workload.record_bytes_max as usize);
             while value.len() < length {
-                value.push(b'a' + (value.len() as u64 + self.made) as u8 % 26);
+                let letter = b'a' + (value.len() as u64 + self.made) as u8 % 26;
+                value.push(if has_small_messages { self.rng.random() } else { letter });
             }
             self.made += 1;
             values.push(value);
