@@ -141,7 +141,8 @@ pub async fn run(args: Produce, format: Output) -> Result<ExitCode, Failure> {
 async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Result<ExitCode, Failure> {
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
     let (mut resumed, input) = if args.resume {
-        let (progress, input) = Progress::open(args, record_flags(args)).await?;
+        let (progress, input) =
+            Progress::open(args.file.clone(), args.partition, args.accept_copy, record_flags(args)).await?;
         (Some(progress), input)
     } else {
         (None, if args.messages.is_empty() { open(&args.file)? } else { Input::none() })

@@ -11,7 +11,6 @@ mod position;
 mod prefix;
 mod state;
 
-use super::Produce;
 use super::input::Input;
 use crate::failure::Failure;
 use crate::output::counted;
@@ -46,8 +45,12 @@ impl Progress {
     ///
     /// # Errors
     /// If another run is under way, or if the flags or the sent lines have changed.
-    pub async fn open(args: &Produce, flags: Vec<String>) -> Result<(Progress, Input), Failure> {
-        let (input, partition, accepts_copy) = (args.file.clone(), args.partition, args.accept_copy);
+    pub async fn open(
+        input: PathBuf,
+        partition: Option<u32>,
+        accepts_copy: bool,
+        flags: Vec<String>,
+    ) -> Result<(Progress, Input), Failure> {
         blocking(move || {
             if input.as_os_str() == "-" || input.metadata().is_ok_and(|found| !found.is_file()) {
                 return Err(Failure::usage("--resume needs a regular file, because a later run reads it again"));
