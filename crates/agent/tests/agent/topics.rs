@@ -9,6 +9,7 @@ use seedlog_api::v1::{
     ConsumeRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, ProduceRequest, Record, TopicChange,
 };
 use seedlog_api::{ApiError, encode, partition_of_key};
+use seedlog_log::{Command, Outcome};
 use seedlog_records::Compression;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
@@ -145,8 +146,9 @@ async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one()
     let service =
         seedlog_server::Service::new(node, 0, String::new(), Default::default(), Default::default(), no_gossip, None);
     // The deletion is proposed first, and is not applied yet when the write looks for its topic.
-    let (deleted, produced) = futures_util::future::join(old.delete(), service.produce(to("orders"))).await;
-    assert_eq!(deleted.unwrap().partitions[0].next_offset, 0);
+    let deletion = agent.node().submit_command(Command::DeleteTopic { topic: old.id() });
+    let (deleted, produced) = futures_util::future::join(deletion, service.produce(to("orders"))).await;
+    assert!(matches!(deleted, Ok(Outcome::Topic(topic)) if topic.partitions[0].next_offset == 0));
     assert_ne!(produced.unwrap().topic_id, old.id());
     agent.shutdown().await;
 }
