@@ -286,7 +286,15 @@ impl Segments {
     ) -> Result<usize, ReadError> {
         let (mut low, mut high, mut at) = (0, count, guess.min(count.saturating_sub(1)));
         while low < high {
-            if holds(&*self.offset_table(table, at)?) {
+            let mut others = (at + 1..high).chain((low..at).rev());
+            let offsets = loop {
+                match self.offset_table(table, at) {
+                    // Any other table narrows the search, too. So damage hides no records of a distant segment.
+                    Err(damage @ ReadError::Damaged(_)) => at = others.next().ok_or(damage)?,
+                    offsets => break offsets?,
+                }
+            };
+            if holds(&offsets) {
                 low = at + 1
             } else {
                 high = at
