@@ -36,7 +36,7 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
     let _node = start(&copy);
     let lost = [0; 2].map(|offset| Err(Error::OtherHistory { offset }));
     assert_eq!(next().await, lost, "the partition ends earlier");
-    assert!(text(&run(&resume, b"").stderr).contains("the topic has lost records: 1 lines were acknowledged"));
+    assert!(text(&run(&resume, b"").stderr).contains("no longer has the offset 0 in partition 0"));
     for _ in 0..4 {
         produce(b"new\n");
     }
