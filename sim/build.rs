@@ -6,7 +6,7 @@ use std::path::PathBuf;
 // A build script reads files directly, not through the product's disk interface.
 #[allow(clippy::disallowed_methods)]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    const PROTOS: [&str; 3] = ["log/v1/log.proto", "log/v1/admin.proto", "raft/v1/raft.proto"];
+    const PROTOS: [&str; 4] = ["log/v1/log.proto", "log/v1/admin.proto", "log/v1/group.proto", "raft/v1/raft.proto"];
     const LAST: &str = "../proto/released/last";
 
     println!("cargo::rerun-if-changed={LAST}");

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 // A build script runs on the build machine, so it may use `std` directly.
 #[allow(clippy::disallowed_methods)]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    const PUBLIC: &[&str] = &["../../proto/log/v1/log.proto", "../../proto/log/v1/admin.proto"];
+    const PUBLIC: &[&str] =
+        &["../../proto/log/v1/log.proto", "../../proto/log/v1/admin.proto", "../../proto/log/v1/group.proto"];
     const PEERS: &[&str] = &["../../proto/raft/v1/raft.proto"];
     const INCLUDES: &[&str] = &["../../proto"];
 

@@ -304,6 +304,9 @@ impl Site {
         if madsim::time::timeout(left, finish).await.is_err() {
             world.complain("liveness", "after heal the log could not be read to its end in time");
         }
+        if madsim::time::timeout(CONVERGE, clients.group_catches_up(plan, world)).await.is_err() {
+            world.complain("groups", "after heal the group did not commit all records in time");
+        }
     }
 
     pub async fn end(self) {

@@ -114,11 +114,14 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
             RaiseFeatureLevelRequest RaiseFeatureLevelResponse
             RemoveServerRequest RemoveServerResponse ReplaceServerRequest
             ReplaceServerResponse TransferLeaderRequest TransferLeaderResponse ScrubRequest ScrubResponse
-            BackupRequest BackupResponse;
+            BackupRequest BackupResponse GetOffsetsRequest GetOffsetsResponse CommitOffsetsRequest CommitOffsetsResponse
+            ListGroupsRequest ListGroupsResponse DescribeGroupRequest DescribeGroupResponse DeleteGroupRequest
+            DeleteGroupResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse
-            RoomRequest RoomResponse EntriesRequest EntriesResponse LostRequest LostResponse;
+            RoomRequest RoomResponse EntriesRequest EntriesResponse LostRequest LostResponse CoordinateRequest
+            CoordinateResponse;
     }
 }
 

@@ -1,5 +1,6 @@
 //! The state that all tasks of one run share.
 
+use crate::checks::groups::Groups;
 use crate::checks::peace::Peace;
 use crate::checks::raft::Raft;
 use crate::checks::readiness::Readiness;
@@ -55,6 +56,7 @@ pub struct Inner {
     pub forgets_producers: bool,
     /// Which nodes and links are undisturbed.
     pub health: Health,
+    pub groups: Groups,
     peace: Peace,
     served: Served,
     raft: Raft,
@@ -182,6 +184,7 @@ impl World {
             busy: plan.busy(),
             forgets_producers: plan.config.producers_max < 1_000,
             health: Health::default(),
+            groups: Groups::default(),
             peace: Peace::default(),
             served: Served::default(),
             raft: Raft::default(),
@@ -372,6 +375,7 @@ impl World {
     #[cfg(madsim)]
     pub fn look(&self) {
         self.look_at_the_start();
+        self.look_at_groups();
         let numbered: BTreeMap<u32, _> =
             self.agents().iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let nodes: Vec<_> = numbered.values().cloned().collect();
@@ -417,6 +421,22 @@ impl World {
         for what in [at_peace, all_served, bounded, fits].into_iter().filter_map(Result::err) {
             self.complain("liveness", what);
         }
+    }
+
+    /// Checks the generations that the running nodes have applied.
+    pub fn look_at_groups(&self) {
+        for (_, agent) in self.agents() {
+            let (applied, _) = agent.node().monitor().groups();
+            let seen = applied.iter().try_for_each(|(name, group)| self.lock().groups.see(name, &group.generation));
+            if let (Err(what), false) = (seen, self.complained()) {
+                self.complain("groups", what);
+            }
+        }
+    }
+
+    /// The term of the leader, or 0.
+    pub fn term(&self) -> u64 {
+        self.leader().map_or(0, |(_, agent)| agent.node().monitor().status().term)
     }
 
     /// Checks what the running nodes did since the last look. `seen` are their states now.

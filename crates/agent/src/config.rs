@@ -63,6 +63,8 @@ pub struct Config {
     pub auto_create_topics: bool,
     /// The partitions of a topic that a Kafka client creates through this node without a number of partitions.
     pub kafka_partitions: u32,
+    /// While this node leads, it deletes the groups that have had neither a member nor a commit for this long.
+    pub group_retention: Duration,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
@@ -115,6 +117,7 @@ impl Config {
             leave_on_stop: false,
             auto_create_topics: true,
             kafka_partitions: 1,
+            group_retention: node.group_retention,
             level: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
             limits: Limits::default(),
@@ -229,6 +232,7 @@ impl Config {
         let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
         within("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
         within("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::PARTITIONS_MAX as u64)?;
+        within("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
         self.limits.check()?;
         // The largest possible call must fit.
         let (least, in_flight) =

@@ -45,6 +45,14 @@ pub enum ApiError {
     Mirrored { name: String },
     #[error("the topic {name:?} is writable, so no mirror may write it")]
     NotMirrored { name: String },
+    #[error("there is no group {name:?}")]
+    UnknownGroup { name: String },
+    /// The group has members, or would exceed a limit. `what` names the value and the limit.
+    #[error("the group {name:?} refuses this: {what}")]
+    GroupRefused { name: String, what: String },
+    /// The group has gone on without the member that sent the commit.
+    #[error("the group {name:?} refuses the commit: {what}")]
+    StaleMember { name: String, what: String },
     #[error("expected offset {expected}, the next offset is {next}")]
     ExpectedOffset { expected: u64, next: u64 },
     #[error("{}", fenced(*given, *current))]
@@ -164,6 +172,9 @@ impl ApiError {
                 Code::NotFound
             }
             TopicExists { .. } => Code::AlreadyExists,
+            UnknownGroup { .. } => Code::NotFound,
+            GroupRefused { .. } => Code::FailedPrecondition,
+            StaleMember { .. } => Code::Aborted,
             TopicRefused { .. } | Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => Code::FailedPrecondition,
             ExpectedOffset { .. } => Code::Aborted,
             Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => Code::FailedPrecondition,
@@ -226,6 +237,9 @@ impl ApiError {
                 ("PARTITION_REQUIRED", vec![("name", name.clone()), ("partitions", partitions.to_string())])
             }
             TopicRefused { what } => ("TOPIC_REFUSED", vec![("what", what.clone())]),
+            UnknownGroup { name } => ("UNKNOWN_GROUP", vec![("name", name.clone())]),
+            GroupRefused { name, what } => ("GROUP_REFUSED", vec![("name", name.clone()), ("what", what.clone())]),
+            StaleMember { name, what } => ("STALE_MEMBER", vec![("name", name.clone()), ("what", what.clone())]),
             Mirrored { name } => ("MIRRORED", vec![("name", name.clone())]),
             NotMirrored { name } => ("NOT_MIRRORED", vec![("name", name.clone())]),
             EpochTooOld { epoch, current } => {
@@ -322,6 +336,9 @@ impl ApiError {
                 free_bytes: number("free_bytes")?,
                 reserve_bytes: number("reserve_bytes")?,
             },
+            "UNKNOWN_GROUP" => UnknownGroup { name: text("name")? },
+            "GROUP_REFUSED" => GroupRefused { name: text("name")?, what: text("what")? },
+            "STALE_MEMBER" => StaleMember { name: text("name")?, what: text("what")? },
             "BAD_SERVER_ID" => BadServerId { id: text("id")? },
             "UNKNOWN_SERVER" => UnknownServer { id: text("id")? },
             "NOT_A_VOTER" => NotAVoter { id: text("id")? },
@@ -413,6 +430,9 @@ mod tests {
             TopicRefused { what: "too many".into() },
             Mirrored { name: "orders".into() },
             NotMirrored { name: "orders".into() },
+            UnknownGroup { name: "workers".into() },
+            GroupRefused { name: "workers".into(), what: "too many".into() },
+            StaleMember { name: "workers".into(), what: "too late".into() },
             EpochTooOld { epoch: 1, current: 2 },
             ExpectedOffset { expected: 4, next: 7 },
             Fenced { given: Some(3), current: 5 },
@@ -446,6 +466,7 @@ mod tests {
                 Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => {}
                 ExpectedOffset { .. } | Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => {}
                 ProducerForgotten { .. } | OtherCluster { .. } => {}
+                UnknownGroup { .. } | GroupRefused { .. } | StaleMember { .. } => {}
                 Unauthenticated | PermissionDenied { .. } => {}
                 NoLeader | Starting { .. } | ShuttingDown | OutcomeUnknown | DiskFull { .. } | Internal { .. } => {}
                 BadServerId { .. } | UnknownServer { .. } | NotAVoter { .. } | LastVoter { .. } => {}

@@ -7,9 +7,9 @@ use std::fmt;
 pub enum Action {
     /// Append records.
     Produce,
-    /// Read records.
+    /// Read records. For a group: join it, and read and commit its offsets.
     Consume,
-    /// Create, change, trim or delete a topic. For the cluster: backups, membership and diagnosis.
+    /// Create, change, trim or delete a topic, or delete a group. For the cluster: backups, membership and diagnosis.
     Admin,
     /// Take part in Raft as a node of the cluster.
     Peer,

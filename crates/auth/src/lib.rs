@@ -27,5 +27,5 @@ pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
 pub use model::MODEL;
-pub use object::{ANY_TOPIC, CLUSTER};
+pub use object::{ANY_TOPIC, CLUSTER, group};
 pub use rules::BadPolicy;

@@ -1,4 +1,4 @@
-//! The object of a call: the name of a topic, or one of two texts that no topic can have as its name.
+//! The object of a call: the name of a topic, or a text that no topic can have as its name.
 
 /// The object of calls that concern the whole cluster. Only a rule for all objects, such as `*`, applies to it.
 pub const CLUSTER: &str = "";
@@ -7,11 +7,19 @@ pub const CLUSTER: &str = "";
 /// narrower rules than `*` deny each topic that other rules allow.
 pub const ANY_TOPIC: &str = "any topic";
 
+const GROUP: &str = "group:";
+
+/// The object of a consumer group.
+pub fn group(name: &str) -> String {
+    format!("{GROUP}{name}")
+}
+
 /// The object in a sentence.
 pub fn shown(object: &str) -> String {
     match object {
         CLUSTER => "the cluster".to_owned(),
         ANY_TOPIC => object.to_owned(),
+        group if group.starts_with(GROUP) => format!("the object {group:?}"),
         topic => format!("the topic {topic:?}"),
     }
 }

@@ -17,11 +17,14 @@ To try it, start a node in one terminal and use it from another:
   seedlog consume --from 10 -n 5                 prints five records, starting at offset 10
   seedlog consume --follow | grep ERROR          prints all records, then waits for new ones
   seedlog produce -t orders -m paid              appends a record to the topic orders
+  seedlog consume -t orders --group workers      prints what the group workers has not read yet
   seedlog status                                 prints a table of the cluster's nodes
 
 To run it as a service:
   seedlog agent --data-dir /var/lib/seedlog --bootstrap
   seedlog node verify /var/lib/seedlog           checks the data of a stopped node
+
+`seedlog completions bash` prints a completion script, also for zsh and fish.
 
 Results go to stdout, everything else to stderr.
 
@@ -31,7 +34,8 @@ Exit codes:
      `status`: a problem
   2  wrong usage; `node verify`: the directory was not checked
   3  `produce`: some records were sent but not answered, so they may or may not be in the log
-  130  Ctrl-C ended the command; `dev`, `agent` and `mirror` stop in good order and end with 0";
+  130  Ctrl-C ended the command; `dev`, `agent`, `mirror` and `consume --group` stop in good order
+     and end with 0";
 
 /// A durable, replicated commit log: append records, read them in order by offset
 #[derive(Debug, Parser)]
@@ -71,6 +75,9 @@ pub enum Command {
     /// Create, list, describe, change or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
+    /// List, describe, move or delete consumer groups
+    #[command(subcommand)]
+    Group(GroupCommand),
     /// List and change the nodes of the cluster, and its leader
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -93,6 +100,7 @@ pub enum Command {
     #[command(hide = true)]
     K8sHook(crate::k8s_hook::Hook),
     /// Print a completion script for a shell
+    #[command(hide = true)]
     Completions(crate::shell::Completions),
     /// Print a man page
     #[command(hide = true)]
@@ -115,6 +123,18 @@ pub enum TopicCommand {
     Fence(crate::topic::settings::Fence),
     /// Delete a topic with all its records
     Delete(crate::topic::delete::Delete),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum GroupCommand {
+    /// List the consumer groups with their lag
+    List(crate::group::show::List),
+    /// Print a group's members, and the offset and the lag of each partition
+    Describe(crate::group::show::Describe),
+    /// Choose where a group without members goes on
+    Seek(crate::group::change::Seek),
+    /// Delete a group without members, and its committed offsets
+    Delete(crate::group::change::Delete),
 }
 
 #[derive(Debug, Subcommand)]

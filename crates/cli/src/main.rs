@@ -13,6 +13,7 @@ mod dev;
 mod doctor;
 mod escapes;
 mod failure;
+mod group;
 mod host_names;
 mod host_port;
 mod k8s_hook;
@@ -40,7 +41,7 @@ mod topic;
 mod trace;
 mod verify;
 
-use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, NodeCommand, TopicCommand};
+use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use failure::Failure;
@@ -115,6 +116,10 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
         Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::delete::trim(args, cli.output)),
         Command::Topic(TopicCommand::Fence(args)) => runtime::run(topic::settings::fence(args, cli.output)),
         Command::Topic(TopicCommand::Delete(args)) => runtime::run(topic::delete::delete(args, cli.output)),
+        Command::Group(GroupCommand::List(args)) => runtime::run(group::show::list(args, cli.output)),
+        Command::Group(GroupCommand::Describe(args)) => runtime::run(group::show::describe(args, cli.output)),
+        Command::Group(GroupCommand::Seek(args)) => runtime::run(group::change::seek(args, cli.output)),
+        Command::Group(GroupCommand::Delete(args)) => runtime::run(group::change::delete(args, cli.output)),
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, cli.output),

@@ -156,6 +156,7 @@ fn log() -> impl FnMut(News) + Send {
         News::SourceDeleted { topic } => {
             tracing::warn!("the source no longer lists the topic {topic:?}; the destination keeps its copy");
         }
+        News::OffsetsRefused { group, error } => tracing::warn!(group, "cannot copy the committed offsets: {error}"),
         News::Trouble { error } => {
             let now = clock::now();
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);

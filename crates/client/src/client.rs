@@ -8,6 +8,7 @@ use crate::target::Target;
 use prost::Message;
 use seedlog_api::LEADER;
 use seedlog_api::v1::admin_client::AdminClient;
+use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
     self, ConsumeRequest, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
@@ -26,6 +27,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 pub(crate) type Admin = AdminClient<Channel>;
+pub(crate) type Groups = GroupServiceClient<Channel>;
 
 /// Options of a [`Client`].
 #[derive(Debug, Clone)]
@@ -63,7 +65,8 @@ impl Default for Options {
 pub struct Client {
     log: LogClient<Channel>,
     pub(crate) admin: Admin,
-    options: Options,
+    groups: Groups,
+    pub(crate) options: Options,
     pub(crate) target: Target,
     /// Notified when an answer mentions that another server leads.
     hints: Option<Arc<Notify>>,
@@ -147,10 +150,11 @@ impl Client {
     pub fn connect_with(address: &str, options: Options) -> Result<Client, BadAddress> {
         let channel = options.dialer.channel(address)?;
         let admin = AdminClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let groups = Groups::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let log = LogClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(Client { log, admin, options, target: Target::default(), hints: None, trace: None, cluster: None })
+        Ok(Client { log, admin, groups, options, target: Target::default(), hints: None, trace: None, cluster: None })
     }
 
     /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
@@ -351,8 +355,31 @@ impl Client {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
+        self.unary(request, |request| call(self.admin.clone(), request)).await
+    }
+
+    /// Makes a call of the `GroupService`, with the client's deadline.
+    pub(crate) async fn for_groups<Q: Message + Default, A: Message + Default, F>(
+        &self,
+        request: Q,
+        call: impl FnOnce(Groups, Request<Q>) -> F,
+    ) -> Result<A, Error>
+    where
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
+        self.unary(request, |request| call(self.groups.clone(), request)).await
+    }
+
+    async fn unary<Q: Message + Default, A: Message + Default, F>(
+        &self,
+        request: Q,
+        call: impl FnOnce(Request<Q>) -> F,
+    ) -> Result<A, Error>
+    where
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
         let deadline = self.options.response_timeout;
-        let answer = within(deadline, call(self.admin.clone(), self.timed(wire(request)?, deadline))).await?;
+        let answer = within(deadline, call(self.timed(wire(request)?, deadline))).await?;
         Ok(wire(answer)?)
     }
 }

@@ -1,7 +1,7 @@
 //! One connection in Kafka's protocol, for diagnoses and tests. Programs use Kafka's own clients.
 
 use prost::bytes::Buf as _;
-pub use seedlog_kafka::{Batches, ErrorCode, Request, messages};
+pub use seedlog_kafka::{Batches, ErrorCode, Request, consumer, messages};
 use seedlog_kafka::{Decoder, Wire, request_frame};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, MESSAGE_BYTES_MAX};
 use std::io;

@@ -25,17 +25,20 @@
 //! ```
 //!
 //! A new client addresses the topic `default`. [`Cluster::topic`] and [`Cluster::partition`] address others.
+//! [`Cluster::consumer`] shares the partitions of a topic with other programs, and goes on where it stopped.
 //!
 //! An application with its own traces gives a client the context of its current span: see [`Cluster::within`].
 //!
-//! Complete programs are in `examples/`: `produce` (exactly once), `pour` (many records at a time), `tail`, `copy` (one
-//! partition into another) and `lock` (compare-and-append).
+//! Complete programs are in `examples/`: `produce` (exactly once), `pour` (many records at a time), `tail`, `worker` (a
+//! member of a consumer group), `copy` (one partition into another) and `lock` (compare-and-append).
 
 mod admin;
 mod client;
 mod cluster;
 mod conditions;
+mod consumer;
 mod error;
+mod groups;
 pub mod kafka;
 pub mod mirror;
 mod produce_stream;
@@ -48,16 +51,18 @@ pub use cluster::{
     Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
 };
 pub use conditions::Conditions;
+pub use consumer::{Consumer, ConsumerOptions, Strategy};
 pub use error::{Error, Outcome};
 pub use produce_stream::{ProduceResults, ProduceSender};
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
-    BackupResponse, Certainty, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip,
-    Header, HeldBack, ListTopicsResponse, Liveness, Partition, ProducerPosition, Record, Retention, Role,
-    ScrubResponse, Server, Setting, Topic, TopicChange,
+    BackupResponse, Certainty, CommitOffsetsRequest, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding,
+    GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, ListTopicsResponse,
+    Liveness, Partition, PartitionOffset, ProducerPosition, Record, Retention, Role, ScrubResponse, Server, Setting,
+    Topic, TopicChange, TopicOffsets,
 };
 pub use seedlog_records::{
-    Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_topic_name, partition_of_key,
+    Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,
 };
 pub use seedlog_runtime::rpc::{BadAddress, Dialer};
 pub use seedlog_runtime::tls;

@@ -24,8 +24,10 @@ macro_rules! with_apis {
             FindCoordinator = 10, 0..=2, FindCoordinatorRequest, FindCoordinatorResponse;
             JoinGroup = 11, 0..=5, JoinGroupRequest, JoinGroupResponse;
             Heartbeat = 12, 0..=3, HeartbeatRequest, HeartbeatResponse;
-            LeaveGroup = 13, 0..=2, LeaveGroupRequest, LeaveGroupResponse;
+            LeaveGroup = 13, 0..=3, LeaveGroupRequest, LeaveGroupResponse;
             SyncGroup = 14, 0..=3, SyncGroupRequest, SyncGroupResponse;
+            DescribeGroups = 15, 0..=4, DescribeGroupsRequest, DescribeGroupsResponse;
+            ListGroups = 16, 0..=2, ListGroupsRequest, ListGroupsResponse;
             SaslHandshake = 17, 0..=1, SaslHandshakeRequest, SaslHandshakeResponse;
             ApiVersions = 18, 0..=2, ApiVersionsRequest, ApiVersionsResponse;
             CreateTopics = 19, 2..=4, CreateTopicsRequest, CreateTopicsResponse;
@@ -36,6 +38,7 @@ macro_rules! with_apis {
             AlterConfigs = 33, 0..=1, AlterConfigsRequest, AlterConfigsResponse;
             DescribeLogDirs = 35, 1..=1, DescribeLogDirsRequest, DescribeLogDirsResponse;
             CreatePartitions = 37, 0..=1, CreatePartitionsRequest, CreatePartitionsResponse;
+            DeleteGroups = 42, 0..=1, DeleteGroupsRequest, DeleteGroupsResponse;
             IncrementalAlterConfigs = 44, 0..=0, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
         }
     };

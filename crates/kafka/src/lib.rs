@@ -8,6 +8,7 @@
 
 mod api;
 mod batches;
+pub mod consumer;
 mod error_code;
 mod frame;
 #[cfg(any(test, fuzzing))]

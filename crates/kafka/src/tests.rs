@@ -65,6 +65,12 @@ proptest! {
     }
 
     #[test]
+    fn subscriptions_and_assignments_have_the_layout_of_the_reference(numbers in vec(0..3_u8, 60)) {
+        compare::<crate::consumer::Subscription, reference::ConsumerProtocolSubscription>(0..=2, &numbers);
+        compare::<crate::consumer::Assignment, reference::ConsumerProtocolAssignment>(0..=2, &numbers);
+    }
+
+    #[test]
     fn hostile_bytes_cause_no_panic(head: [u8; 2], rest in vec(prop_oneof![6 => 0..1_u8, 2 => 1..3_u8, 1 => 0_u8..], 0..99)) {
         fuzzing::message(&[&head[..], &rest].concat());
     }

@@ -1,6 +1,6 @@
 //! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries (the
-//! fold). The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Membership`] and
-//! [`Monitor`].
+//! fold). The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Group`],
+//! [`Membership`] and [`Monitor`].
 //!
 //! ```text
 //! produce.rs ─> openraft ─> storage/log_store.rs ─> storage/writer.rs ─> seedlog_log::Writer ─> disk
@@ -19,6 +19,7 @@
 //! - `repair/`: finds damage in the log and replaces damaged entries by copies from peers.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
+//! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` answers them on the leader.
 //! - `backup.rs` reads the committed entries for a backup.
 //! - `append_time.rs` chooses the time of new entries.
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.
@@ -26,11 +27,13 @@
 
 mod append_time;
 mod backup;
+mod coordinator;
 mod disk_use;
 mod error;
 mod found;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
+mod groups;
 mod journal;
 mod late_clock;
 mod leader;
@@ -63,6 +66,7 @@ pub use backup::BackupPart;
 pub use disk_use::DiskUse;
 pub use error::{ChangeError, LeaderHint, NotReady, ProduceError, ReadError, StartError, TrimError};
 pub use found::{FoundError, found_cluster};
+pub use groups::Group;
 pub use journal::{Action, Step};
 pub use measures::Measures;
 pub use membership::Membership;

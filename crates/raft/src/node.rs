@@ -1,5 +1,6 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
+use crate::coordinator::Reply;
 use crate::journal::{EndedCalls, Journal};
 use crate::late_clock::LateClock;
 use crate::membership::own::OwnMembership;
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
@@ -45,6 +46,7 @@ pub(crate) struct Group {
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
     pub forwarder: Forwarder,
+    pub coordinator: mpsc::UnboundedSender<seedlog_groups::Event<Reply>>,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
     pub queue: Queue,

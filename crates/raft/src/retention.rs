@@ -1,4 +1,4 @@
-//! Retention: the leader regularly trims each partition that exceeds the limits of its topic.
+//! Retention: the leader regularly trims each partition that exceeds the limits of its topic, and deletes idle groups.
 //! The limits are part of the log's state, and so is the age of the records: the leader counts the time.
 
 use crate::node::Node;
@@ -30,7 +30,7 @@ pub async fn follow(node: Node) {
     loop {
         select! {
             _ = node.stopped() => return,
-            _ = node.progress().wait_for(|applied| applied.kept_records > 0) => {}
+            _ = node.progress().wait_for(|applied| applied.kept_records > 0 || applied.has_groups) => {}
         }
         let status = node.monitor().status();
         if status.role == Role::Leader {
@@ -41,6 +41,7 @@ pub async fn follow(node: Node) {
                 other => other.insert(Uncounted { term, since: clock::now() }),
             };
             count(&node, uncounted).await;
+            expire_groups(&node).await;
             if let Err(error) = apply(&node, &mut checked).await {
                 // This leader or the next one tries again. The log only keeps some records for too long.
                 tracing::warn!(%error, "cannot apply the retention limits; trying again");
@@ -57,7 +58,7 @@ pub async fn follow(node: Node) {
 /// later. A full disk takes only the counts that can lead to a trim.
 async fn count(node: &Node, uncounted: &mut Uncounted) {
     let shortest = limited(node).1.iter().map(|it| it.retention.age_ms_max).filter(|limit| *limit > 0).min();
-    let every = shortest.map_or(COUNT_EVERY, |ms| COUNT_EVERY.min(Duration::from_millis(ms / COUNTS_PER_LIMIT)));
+    let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(group_retention_ms(node)));
     let ran = uncounted.since.elapsed();
     if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
@@ -72,6 +73,26 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     }
     // Also after an error, because the log may have taken this time count. The next one must not begin before.
     uncounted.since = clock::now();
+}
+
+fn count_every(limit_ms: u64) -> Duration {
+    COUNT_EVERY.min(Duration::from_millis(limit_ms / COUNTS_PER_LIMIT))
+}
+
+fn group_retention_ms(node: &Node) -> u64 {
+    node.config().group_retention.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+async fn expire_groups(node: &Node) {
+    // The first time count after a commit may have begun before it.
+    let early = count_every(group_retention_ms(node)) + node.config().retention_check;
+    let idle_ms = group_retention_ms(node).saturating_add(early.as_millis() as u64);
+    let counted_ms = node.monitor().counted_ms();
+    let has_expired = node.applied().state.groups.has_expired(counted_ms, idle_ms);
+    // After an error, the next check tries again.
+    if has_expired && node.submit_command(Command::ExpireGroups { idle_ms }).await.is_ok() {
+        tracing::info!("deleted the groups that were idle for {:?}", node.config().group_retention);
+    }
 }
 
 /// A partition that has records and a limit.

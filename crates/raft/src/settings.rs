@@ -43,6 +43,8 @@ pub struct NodeConfig {
     pub reserve_bytes: u64,
     /// How often the leader checks the retention limits.
     pub retention_check: Duration,
+    /// The leader deletes a consumer group that has had neither a member nor a commit for this long.
+    pub group_retention: Duration,
     /// The speed limit of the scrub; 0 disables it.
     pub scrub_bytes_per_s: u64,
     /// The pause between two scrubs.
@@ -72,6 +74,7 @@ impl NodeConfig {
             recent_bytes_max: Budget::current().recent_bytes(),
             reserve_bytes: 64 << 20,
             retention_check: Duration::from_secs(1),
+            group_retention: Duration::from_secs(7 * 24 * 3600),
             scrub_bytes_per_s: 4 << 20,
             scrub_pause: Duration::from_secs(600),
             leader_wait_max: Duration::from_secs(5),

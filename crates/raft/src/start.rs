@@ -1,5 +1,6 @@
 //! Starts a node: opens its log and repairs it if it is damaged, starts Raft over the log, and starts the node's tasks.
 
+use crate::coordinator;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
@@ -39,7 +40,7 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 
 impl Node {
     /// Opens the log in `group_dir` and starts Raft. If the log is empty and `config.bootstrap` is set, the node
@@ -136,6 +137,7 @@ impl Node {
             ended_calls,
             config,
         };
+        let (coordinator, group_requests) = mpsc::unbounded_channel();
         let node = Node {
             group: Arc::new(Group {
                 process,
@@ -143,6 +145,7 @@ impl Node {
                 raft,
                 peers,
                 forwarder,
+                coordinator,
                 log_store: storage.log,
                 repairer: storage.repairer,
                 queue: storage.queue,
@@ -163,6 +166,7 @@ impl Node {
             }),
         };
         spawn_tasks(&node);
+        spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         if node.config().tracer.is_on() {
             drop(spawn(journal::follow(node.clone(), calls)));
         }

@@ -81,9 +81,9 @@ impl fmt::Display for Proposal {
 }
 
 /// Whether an entry needs neither free memory nor free disk space. The reserve of the disk exists so that an operator
-/// can delete records on a full disk. Nothing that a producer causes may use it.
+/// can delete records on a full disk. Nothing that a producer or a reader causes may use it.
 pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
-    command && !seedlog_log::Command::decode(payload).is_ok_and(|command| command.comes_from_producers())
+    command && !seedlog_log::Command::decode(payload).is_ok_and(|command| command.comes_from_clients())
 }
 
 /// The result of an applied entry.

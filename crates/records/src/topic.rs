@@ -1,4 +1,4 @@
-//! The names of topics, and the partition of a key. Both follow Kafka's rules.
+//! The names of topics and groups, and the partition of a key. They follow Kafka's rules.
 
 /// This topic always exists, and has one partition. A request without a topic means this one.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -25,6 +25,23 @@ pub fn check_topic_name(name: &str) -> Result<(), BadTopicName> {
         return Err(BadTopicName::Characters(name.chars().take(40).collect()));
     }
     Ok(())
+}
+
+/// Has at most the first 40 characters of the name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{start:?} ({bytes} bytes) cannot name a group: use 1 to {NAME_BYTES_MAX} bytes without control characters")]
+pub struct BadGroupName {
+    start: String,
+    bytes: usize,
+}
+
+/// # Errors
+/// If no consumer group can have this name.
+pub fn check_group_name(name: &str) -> Result<(), BadGroupName> {
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control) {
+        return Ok(());
+    }
+    Err(BadGroupName { start: name.chars().take(40).collect(), bytes: name.len() })
 }
 
 /// The partition that Kafka's Java client chooses for `key`, in `0..partitions`.

@@ -89,6 +89,11 @@ methods!(
     DeleteTopic,
     Trim,
     ContinueAt,
+    GetOffsets,
+    CommitOffsets,
+    ListGroups,
+    DescribeGroup,
+    DeleteGroup,
     RemoveServer,
     ReplaceServer,
     TransferLeader,
@@ -318,8 +323,11 @@ mod tests {
 
     #[test]
     fn each_method_of_the_api_is_counted() {
-        let files =
-            [include_str!("../../../proto/log/v1/log.proto"), include_str!("../../../proto/log/v1/admin.proto")];
+        let files = [
+            include_str!("../../../proto/log/v1/log.proto"),
+            include_str!("../../../proto/log/v1/admin.proto"),
+            include_str!("../../../proto/log/v1/group.proto"),
+        ];
         let calls = files.iter().flat_map(|file| file.lines()).filter_map(|line| line.trim().strip_prefix("rpc "));
         let mut defined: Vec<_> = calls.map(|call| call.split('(').next().unwrap().trim()).collect();
         let mut counted: Vec<_> = GRPC_METHODS.iter().map(|method| method.name()).collect();

@@ -33,6 +33,10 @@ impl Service {
         self.open_cluster()?;
         let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         answer.findings.extend(self.held_back().map(held_back));
+        {
+            let (groups, topics) = self.monitor().groups();
+            answer.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()));
+        }
         if let Some(program) = self.program() {
             let looking = program.clone();
             let found = clock::timeout(FILES_READ_WITHIN, in_turn(self.diagnoses(), move || looking.findings())).await;

@@ -4,11 +4,11 @@ use crate::open::name_or_default;
 use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_log::Refusal;
+use seedlog_log::{BadGroup, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 
 impl Service {
-    /// Translates the error of a write to `topic`. Logs a full disk once, until records are accepted again.
+    /// Translates the error of a write to `topic`, or to the group of this name. Logs a full disk once, until records are accepted again.
     pub(crate) fn produce_error(&self, error: ProduceError, topic: &str) -> ApiError {
         if let ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
             && self.is_first_without_room()
@@ -113,6 +113,14 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         Refusal::Mirrored => ApiError::Mirrored { name },
         Refusal::NotMirrored => ApiError::NotMirrored { name },
         Refusal::Topic(bad) => ApiError::TopicRefused { what: bad.to_string() },
+        Refusal::Group(BadGroup::Unknown) => ApiError::UnknownGroup { name },
+        Refusal::Group(
+            bad @ (BadGroup::Generation { .. }
+            | BadGroup::UnknownMember
+            | BadGroup::FencedInstance
+            | BadGroup::Rebalancing),
+        ) => ApiError::StaleMember { name, what: bad.to_string() },
+        Refusal::Group(bad) => ApiError::GroupRefused { name, what: bad.to_string() },
     }
 }
 

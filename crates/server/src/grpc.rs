@@ -1,4 +1,4 @@
-//! The gRPC services `log.v1.Log` and `log.v1.AdminService`. Each call ends at a method of [`Service`].
+//! The gRPC services of `log.v1`. Each call ends at a method of [`Service`].
 
 use crate::backup::backup;
 use crate::call::{self, Call, Method};
@@ -14,15 +14,19 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use prost::Message;
 use seedlog_api::ApiError;
 use seedlog_api::v1::admin_server::{Admin, AdminServer};
+use seedlog_api::v1::group_service_server::{GroupService, GroupServiceServer};
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, ConsumeRequest, ConsumeResponse, ContinueAtRequest, ContinueAtResponse,
-    CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest, DeleteTopicResponse, DescribeTopicRequest,
-    DescribeTopicResponse, DiagnoseRequest, DiagnoseResponse, GetServersRequest, GetServersResponse, ListTopicsRequest,
-    ListTopicsResponse, ProduceRequest, ProduceResponse, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse,
-    RegisterProducerRequest, RegisterProducerResponse, RemoveServerRequest, RemoveServerResponse, ReplaceServerRequest,
-    ReplaceServerResponse, ScrubRequest, ScrubResponse, SetLogLevelsRequest, SetLogLevelsResponse, SetTopicRequest,
-    SetTopicResponse, TransferLeaderRequest, TransferLeaderResponse, TrimRequest, TrimResponse,
+    BackupRequest, BackupResponse, CommitOffsetsRequest, CommitOffsetsResponse, ConsumeRequest, ConsumeResponse,
+    ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteGroupRequest,
+    DeleteGroupResponse, DeleteTopicRequest, DeleteTopicResponse, DescribeGroupRequest, DescribeGroupResponse,
+    DescribeTopicRequest, DescribeTopicResponse, DiagnoseRequest, DiagnoseResponse, GetOffsetsRequest,
+    GetOffsetsResponse, GetServersRequest, GetServersResponse, ListGroupsRequest, ListGroupsResponse,
+    ListTopicsRequest, ListTopicsResponse, ProduceRequest, ProduceResponse, RaiseFeatureLevelRequest,
+    RaiseFeatureLevelResponse, RegisterProducerRequest, RegisterProducerResponse, RemoveServerRequest,
+    RemoveServerResponse, ReplaceServerRequest, ReplaceServerResponse, ScrubRequest, ScrubResponse,
+    SetLogLevelsRequest, SetLogLevelsResponse, SetTopicRequest, SetTopicResponse, TransferLeaderRequest,
+    TransferLeaderResponse, TrimRequest, TrimResponse,
 };
 use seedlog_runtime::rpc::{Services, is_undecodable, wire, wire_stream};
 use std::sync::Arc;
@@ -35,7 +39,7 @@ use tracing::Instrument as _;
 /// How many answers of a produce stream may wait for the transport.
 const ANSWERS_AHEAD: usize = 16;
 
-/// Adds `log.v1.Log` and `log.v1.AdminService` to what a listener serves.
+/// Adds the services of `log.v1` to what a listener serves.
 pub fn add_log(services: Services, service: Service) -> Services {
     let grpc = Grpc { service: service.clone() };
     let log = LogServer::new(grpc.clone())
@@ -52,6 +56,7 @@ pub fn add_log(services: Services, service: Service) -> Services {
     services
         .on_undecodable(Arc::new(undecodable))
         .add(log)
+        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(seedlog_log::GROUP_BYTES_MAX))
         .add(AdminServer::new(grpc).max_decoding_message_size(SMALL_REQUEST_BYTES_MAX))
 }
 
@@ -275,6 +280,38 @@ impl Admin for Grpc {
 
     async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         self.stream(Method::Backup, request, async |service, request| backup(service, request)).await
+    }
+}
+
+#[tonic::async_trait]
+impl GroupService for Grpc {
+    async fn get_offsets(&self, request: Request<GetOffsetsRequest>) -> Result<Response<GetOffsetsResponse>, Status> {
+        self.hinted(Method::GetOffsets, request, Service::get_offsets).await
+    }
+
+    async fn commit_offsets(
+        &self,
+        request: Request<CommitOffsetsRequest>,
+    ) -> Result<Response<CommitOffsetsResponse>, Status> {
+        self.hinted(Method::CommitOffsets, request, Service::commit_offsets).await
+    }
+
+    async fn list_groups(&self, request: Request<ListGroupsRequest>) -> Result<Response<ListGroupsResponse>, Status> {
+        self.hinted(Method::ListGroups, request, Service::list_groups).await
+    }
+
+    async fn describe_group(
+        &self,
+        request: Request<DescribeGroupRequest>,
+    ) -> Result<Response<DescribeGroupResponse>, Status> {
+        self.hinted(Method::DescribeGroup, request, Service::describe_group).await
+    }
+
+    async fn delete_group(
+        &self,
+        request: Request<DeleteGroupRequest>,
+    ) -> Result<Response<DeleteGroupResponse>, Status> {
+        self.hinted(Method::DeleteGroup, request, Service::delete_group).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! The API of a node: `log.v1.Log` and `log.v1.AdminService` over gRPC, Kafka's protocol, and with the feature `http`
+//! The API of a node: the services of `log.v1` over gRPC, Kafka's protocol, and with the feature `http`
 //! also HTTP/JSON.
 //!
 //! All end at the methods of [`Service`], which check a request, ask the node and translate the answer. Handlers keep
@@ -16,6 +16,7 @@ mod decode;
 mod diagnose;
 mod endpoints;
 mod error;
+mod groups;
 mod grpc;
 #[cfg(not(madsim))]
 mod health;

@@ -1,4 +1,4 @@
-//! The only way from a caller to the log. A handler opens a topic or the cluster for an action, and gets a handle or a
+//! The only way from a caller to the log. A handler opens a topic, a group or the cluster for an action, and gets a handle or a
 //! refusal. No other module of this crate can reach the node, so a handler without a check does not compile.
 //!
 //! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
@@ -8,10 +8,10 @@
 
 use crate::service::Service;
 use crate::similar::similar;
-use seedlog_api::{ApiError, DEFAULT_TOPIC, check_topic_name};
+use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Acl, Action, CLUSTER, Identity};
 use seedlog_log::{TopicChange, TopicId, TopicInfo};
-use seedlog_raft::{Monitor, Node, Partition, Topic};
+use seedlog_raft::{Group, Monitor, Node, Partition, Topic};
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{Caller, Guard};
 use std::sync::Arc;
@@ -19,6 +19,9 @@ use tonic::Status;
 
 /// A caller who may do any of these with a topic may also describe this topic, and see the servers.
 const ANY: [Action; 3] = [Action::Consume, Action::Produce, Action::Admin];
+
+/// A caller who may do any of these with a group may list and describe it.
+pub(crate) const TO_DESCRIBE_A_GROUP: [Action; 2] = [Action::Consume, Action::Admin];
 
 /// A node of which other modules see only the status.
 pub(crate) struct GuardedNode(Node);
@@ -54,6 +57,17 @@ impl Service {
         }
         let name = name_or_default(topic);
         Ok(Opened { node: self.check(actions, name)?, service: self, name })
+    }
+
+    /// Opens the name of a group for a caller who may do one of the `actions` with it. The group need not exist.
+    pub(crate) fn open_group<'a>(&'a self, actions: &[Action], name: &'a str) -> Result<Group<'a>, ApiError> {
+        check_group_name(name).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
+        Ok(self.check(actions, &seedlog_auth::group(name))?.consumer_group(name))
+    }
+
+    /// Whether the caller may learn that the group exists. The answer no does not count as a refused call.
+    pub(crate) fn may_see_group(&self, name: &str) -> bool {
+        self.may(&TO_DESCRIBE_A_GROUP, &seedlog_auth::group(name))
     }
 
     /// Opens the whole node, with all topics, for an administrator of the cluster.

@@ -4,6 +4,7 @@ mod acked_survives;
 pub mod cuts;
 mod exactly_once;
 pub mod gossip;
+pub mod groups;
 mod in_order;
 mod linearizable;
 mod log_time;
@@ -26,7 +27,7 @@ use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 21] = [
+pub const ALL: [(&str, Check); 22] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -45,6 +46,7 @@ pub const ALL: [(&str, Check); 21] = [
     ("readiness", noticed),
     ("feature level", noticed),
     ("kafka", noticed),
+    ("groups", noticed),
     ("mirror", noticed),
     ("backup", noticed),
     ("situation", noticed),
@@ -68,7 +70,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 }
 
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`peace`], [`served`], [`stalled_disk`], [`steps`],
-/// [`readiness`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
+/// [`readiness`], [`groups`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
 /// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())

@@ -185,7 +185,10 @@ fn sizes(plan: &Plan, result: &Result<Report, Broken>) -> Vec<(&'static str, Str
         + plan.workload.slow_tails
         + plan.workload.refused_writers
         + plan.workload.kafka_producers
-        + plan.workload.kafka_readers;
+        + plan.workload.kafka_readers
+        + plan.workload.members
+        + plan.workload.patient_members
+        + plan.workload.kafka_members;
     let seconds = |ms: u64| format!("{:.3}", ms as f64 / 1e3);
     let of_the_run = |what: fn(&Report) -> String| result.as_ref().map_or("-".to_owned(), what);
     vec![

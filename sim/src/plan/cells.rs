@@ -10,7 +10,14 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 51] = [
+const RARE: [&str; 58] = [
+    "member_died",
+    "member_left",
+    "member_stalled",
+    "late_commit_refused",
+    "old_generation_refused",
+    "static_member_replaced",
+    "group_caught_up",
     "kafka_batch_acked",
     "kafka_batch_repeated",
     "kafka_sequence_wrapped",
@@ -68,7 +75,9 @@ const RARE: [&str; 51] = [
 const RARE_ALONE: [&str; 1] = ["rot_refused"];
 
 /// Only in clusters of several nodes.
-const RARE_IN_A_CLUSTER: [&str; 23] = [
+const RARE_IN_A_CLUSTER: [&str; 25] = [
+    "generation_outlived_a_leader",
+    "leader_changed_in_a_rebalance",
     "truncated_in_memory",
     "leader_change",
     "step_down",
@@ -95,7 +104,8 @@ const RARE_IN_A_CLUSTER: [&str; 23] = [
 ];
 
 /// Only with a mirror.
-const RARE_IN_A_MIRROR: [&str; 8] = [
+const RARE_IN_A_MIRROR: [&str; 9] = [
+    "mirrored_offsets",
     "mirror_met_a_namesake",
     "mirror_refused_a_restored_source",
     "mirrored",

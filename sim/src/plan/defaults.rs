@@ -67,6 +67,9 @@ impl Default for Workload {
             cluster_consumers: 0,
             kafka_producers: 0,
             kafka_readers: 0,
+            members: 0,
+            patient_members: 0,
+            kafka_members: 0,
         }
     }
 }
@@ -147,6 +150,9 @@ mod tests {
             cluster_consumers = 0
             kafka_producers = 0
             kafka_readers = 0
+            members = 0
+            patient_members = 0
+            kafka_members = 0
             ",
         );
         assert_eq!(least, all.unwrap());

@@ -120,6 +120,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         calls_doubled_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=200) },
     };
     let has_kafka = keyed(seed, &["plan".into(), "workload".into(), "kafka".into()]).random_bool(0.5);
+    let mut groups = keyed(seed, &["plan".into(), "workload".into(), "groups".into()]);
     let mut backups = keyed(seed, &["plan".into(), "workload".into(), "backups".into()]);
     let mut rng = keyed(seed, &["plan".into(), "workload".into()]);
     let mut workload = Workload {
@@ -148,6 +149,9 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         cluster_consumers,
         kafka_producers: has_kafka.into(),
         kafka_readers: has_kafka.into(),
+        members: if groups.random_bool(0.3) { groups.random_range(2..=3) } else { 0 },
+        patient_members: if groups.random_bool(0.2) { 3 } else { 0 },
+        kafka_members: groups.random_bool(0.5).into(),
     };
     if has_large_batches {
         (workload.record_bytes_max, workload.batch_records_max) = (4 << 10, 8);

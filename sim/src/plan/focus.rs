@@ -39,8 +39,9 @@ impl Plan {
         let focus = all[((self.seed / 5 * 2 + nth) % all.len() as u64) as usize];
         self.faults.clear();
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
-        let Workload { kafka_producers, kafka_readers, .. } = self.workload;
-        self.workload = Workload { pause_ms_mean: 200, kafka_producers, kafka_readers, ..Workload::default() };
+        let Workload { kafka_producers, kafka_readers, kafka_members, .. } = self.workload;
+        self.workload =
+            Workload { pause_ms_mean: 200, kafka_producers, kafka_readers, kafka_members, ..Workload::default() };
         (self.previous_version, self.to_next_version) = (Vec::new(), false);
         (self.topics.life_ms_mean, self.topics.copier) = (0, false);
         let mut rng = keyed(self.seed, &["plan".into(), "focus".into()]);

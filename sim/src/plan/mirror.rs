@@ -79,6 +79,9 @@ impl Plan {
             cluster_consumers: 0,
             kafka_producers: 0,
             kafka_readers: 0,
+            members: 0,
+            patient_members: 0,
+            kafka_members: 0,
             ..destination.workload
         };
         destination.topics = Topics::default();

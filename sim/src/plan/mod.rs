@@ -170,4 +170,10 @@ pub struct Workload {
     pub kafka_producers: u32,
     /// Readers that speak Kafka's protocol.
     pub kafka_readers: u32,
+    /// Members of a consumer group that stall, die, are paused and return.
+    pub members: u32,
+    /// Members of another group that never exceed a timeout.
+    pub patient_members: u32,
+    /// Clients that are each the only member of a group, speak Kafka's protocol, and send commits that are too late.
+    pub kafka_members: u32,
 }

@@ -58,6 +58,12 @@ impl Plan {
         self.topics.life_ms_mean > 0 && self.topics()[1..].last().is_some_and(|(last, _)| *last == topic)
     }
 
+    /// The topic that the groups read: one that stays, and if possible has several partitions and the busy one.
+    pub fn topic_of_groups(&self) -> &'static str {
+        let staying = self.topics().into_iter().filter(|(name, _)| !self.deletes(name));
+        staying.max_by_key(|(name, count)| (*count > 1, *name == self.busy().0)).map_or(DEFAULT_TOPIC, |(name, _)| name)
+    }
+
     /// The partition of a client that need not work in the busy one.
     pub fn partition_of(&self, client: u32) -> (&'static str, u32) {
         let mut rng = keyed(self.seed, &["partition of".into(), u64::from(client).into()]);

@@ -97,7 +97,7 @@ fn topics(plan: &Plan) -> Vec<Plan> {
 
 /// Removes kinds of client, or single clients.
 fn clients(plan: &Plan) -> Vec<Plan> {
-    fn counts(workload: &mut Workload) -> [&mut u32; 15] {
+    fn counts(workload: &mut Workload) -> [&mut u32; 18] {
         let Workload { producers, exactly_once, appenders, fencers, askers, slow_tails, refused_writers, .. } =
             workload;
         let Workload { consumers, late_tails, cluster_producers, callers, resumers, cluster_consumers, .. } = workload;
@@ -117,10 +117,13 @@ fn clients(plan: &Plan) -> Vec<Plan> {
             cluster_consumers,
             &mut workload.kafka_producers,
             &mut workload.kafka_readers,
+            &mut workload.members,
+            &mut workload.patient_members,
+            &mut workload.kafka_members,
         ]
     }
     let now = counts(&mut plan.workload.clone()).map(|count| *count);
-    let with = |wanted: [u32; 15]| {
+    let with = |wanted: [u32; 18]| {
         let mut plan = plan.clone();
         counts(&mut plan.workload).into_iter().zip(wanted).for_each(|(count, wanted)| *count = wanted);
         plan
@@ -132,11 +135,11 @@ fn clients(plan: &Plan) -> Vec<Plan> {
         wanted
     };
     let alone = |kind: &usize| {
-        let mut wanted = [0; 15];
+        let mut wanted = [0; 18];
         wanted[*kind] = now[*kind];
         wanted
     };
-    let none = [0; 15];
+    let none = [0; 18];
     let bold = std::iter::once(none).chain(there.iter().map(alone));
     let without = there.iter().map(|kind| one(*kind, 0));
     let fewer = there.iter().filter(|kind| now[**kind] > 1).map(|kind| one(*kind, now[*kind] - 1));

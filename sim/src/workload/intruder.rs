@@ -10,14 +10,16 @@ use crate::plan::{NAMES, Plan};
 use crate::world::World;
 use futures_util::StreamExt as _;
 use rand::RngExt as _;
-use seedlog_api::raft_v1::RoomRequest;
 use seedlog_api::raft_v1::raft_client::RaftClient;
+use seedlog_api::raft_v1::{CoordinateRequest, RoomRequest};
 use seedlog_api::v1::admin_client::AdminClient;
+use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    BackupRequest, ConsumeRequest, ContinueAtRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest,
-    GetServersRequest, ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest,
-    SetTopicRequest, TopicChange, TrimRequest,
+    BackupRequest, CommitOffsetsRequest, ConsumeRequest, ContinueAtRequest, CreateTopicRequest, DeleteGroupRequest,
+    DeleteTopicRequest, DescribeGroupRequest, DescribeTopicRequest, GetOffsetsRequest, GetServersRequest,
+    ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest, SetTopicRequest,
+    TopicChange, TrimRequest,
 };
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::channel;
@@ -25,9 +27,23 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 7] =
-    ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "ListTopics", "KafkaFetch", "KafkaMetadata"];
-const CHANGING: [&str; 13] = [
+const READING: [&str; 12] = [
+    "GetOffsets",
+    "CommitOffsets",
+    "DescribeGroup",
+    "KafkaJoinGroup",
+    "KafkaOffsetFetch",
+    "Consume",
+    "ConsumeStream",
+    "GetServers",
+    "DescribeTopic",
+    "ListTopics",
+    "KafkaFetch",
+    "KafkaMetadata",
+];
+const CHANGING: [&str; 15] = [
+    "DeleteGroup",
+    "Coordinate",
     "KafkaProduce",
     "KafkaDeleteRecords",
     "Produce",
@@ -131,7 +147,14 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         ..ProduceRequest::default()
     };
     let consume = ConsumeRequest { topic: topic.clone(), partition, ..ConsumeRequest::default() };
+    // The tenant's topic gives no permission for a group with its name.
+    let (mut groups, group) = (GroupServiceClient::new(channel.clone()), OF_THE_TENANT.to_owned());
     match call {
+        "GetOffsets" => groups.get_offsets(GetOffsetsRequest { group, ..Default::default() }).await.map(drop),
+        "CommitOffsets" => groups.commit_offsets(CommitOffsetsRequest { group, ..Default::default() }).await.map(drop),
+        "DescribeGroup" => groups.describe_group(DescribeGroupRequest { group }).await.map(drop),
+        "DeleteGroup" => groups.delete_group(DeleteGroupRequest { group }).await.map(drop),
+        "Coordinate" => RaftClient::new(channel).coordinate(CoordinateRequest::default()).await.map(drop),
         "Produce" => log.produce(stolen()).await.map(drop),
         "ProduceStream" => {
             let requests = futures_util::stream::iter([stolen()]);

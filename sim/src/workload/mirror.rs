@@ -91,6 +91,9 @@ impl MirrorMachine {
         let node = Handle::current().get_node(self.id()).expect("it is up");
         let comparing = async move {
             join_all(here.world.living().into_iter().map(|place| here.compare(place, &there))).await;
+            if here.source.workload.members > 0 {
+                here.offsets_are_copied().await;
+            }
         };
         node.spawn(comparing).await.expect("it is not killed any more");
     }
@@ -124,11 +127,12 @@ impl Here {
 
     async fn live(self: Arc<Here>) {
         let world = &self.world;
-        let tell = |news| {
+        let tell = |news: News| {
             world.event(format!("mirror: {news:?}"));
             match news {
                 News::Began(standing) if copied(&standing) > 0 => world.fired("mirror_went_on"),
                 News::Began(_) | News::SourceDeleted { .. } => {}
+                News::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
                 News::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
                 News::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
                 News::Trouble { .. } => world.fired("mirror_in_trouble"),
@@ -181,6 +185,19 @@ impl Here {
         }
         // The checks of the source also know the records that it has trimmed.
         asker::note(world, MIRROR, place, copy.records);
+    }
+
+    /// Returns when the destination has the committed offsets of the source.
+    async fn offsets_are_copied(&self) {
+        let (source, destination) = self.clusters();
+        let offsets = async |cluster: &Cluster| {
+            let found = cluster.topic(self.source.topic_of_groups()).committed(members::WORKERS).await.ok()?;
+            Some(found.partitions.into_iter().map(|it| it.offset).collect::<Vec<_>>())
+        };
+        while offsets(&source).await.zip(offsets(&destination).await).is_none_or(|(here, there)| here != there) {
+            madsim::time::sleep(Duration::from_millis(100)).await;
+        }
+        self.world.fired("mirrored_offsets");
     }
 
     async fn behind(&self, restored: &Plan) {

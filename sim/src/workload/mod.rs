@@ -19,6 +19,8 @@ mod late;
 #[cfg(madsim)]
 mod local;
 #[cfg(madsim)]
+mod members;
+#[cfg(madsim)]
 pub mod mirror;
 mod producer;
 mod reader;
@@ -98,6 +100,9 @@ pub struct Clients {
     refused_writers: Vec<NodeHandle>,
     kafka_producers: Vec<NodeHandle>,
     kafka_readers: Vec<NodeHandle>,
+    /// Those of [`Workload::members`](crate::plan::Workload::members), the patient ones, and those that speak Kafka's protocol.
+    #[cfg(madsim)]
+    members: [Vec<NodeHandle>; 3],
     admin: NodeHandle,
     by_name: NodeHandle,
     copier: NodeHandle,
@@ -163,6 +168,8 @@ const SLOW_TAILS: u32 = 820;
 const REFUSED_WRITERS: u32 = 830;
 const KAFKA_PRODUCERS: u32 = 640;
 const KAFKA_READERS: u32 = 660;
+#[cfg(madsim)]
+const MEMBERS: u32 = 670;
 pub const MIRROR: u32 = 700;
 const BACKUP: u32 = 850;
 const ADMIN: u32 = 900;
@@ -211,6 +218,9 @@ impl Clients {
             refused_writers: nodes("refused-writer", REFUSED_WRITERS, workload.refused_writers),
             kafka_producers: nodes("kafka-producer", KAFKA_PRODUCERS, workload.kafka_producers),
             kafka_readers: nodes("kafka-reader", KAFKA_READERS, workload.kafka_readers),
+            #[cfg(madsim)]
+            members: [(0, workload.members), (10, workload.patient_members), (20, workload.kafka_members)]
+                .map(|(kind, count)| nodes("member", MEMBERS + kind, count)),
             admin: node("admin", ADMIN),
             by_name: node("by-name", BY_NAME),
             copier: node("copier", COPIER),
@@ -238,6 +248,7 @@ impl Clients {
         ]);
         let all = all
             .chain([&self.late_tails])
+            .chain(&self.members)
             .flatten()
             .chain([&self.admin, &self.by_name, &self.copier])
             .map(NodeHandle::id);
@@ -305,6 +316,21 @@ impl Clients {
         }
         for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
             reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::follow)));
+        }
+        #[cfg(madsim)]
+        {
+            let [workers, patient, kafka] = &self.members;
+            let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
+            for (client, node) in (MEMBERS..).zip(workers) {
+                reading.push(node.spawn(member(client).work(node.id(), self.reader.clone())));
+            }
+            reading.extend(workers.first().map(|_| self.admin.spawn(members::watch(plan.clone(), world.clone()))));
+            for (client, node) in (MEMBERS + 10..).zip(patient) {
+                reading.push(node.spawn(member(client).work_patiently()));
+            }
+            for (client, node) in (MEMBERS + 20..).zip(kafka) {
+                writing.push(node.spawn(lasting(spread(client)).write(kafka::member::work)));
+            }
         }
         for (topic, partitions) in plan.topics() {
             writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
@@ -407,6 +433,17 @@ impl Clients {
     pub async fn restore_backup(&self, plan: &Plan, world: &World) {
         if let Some(machine) = &self.backups {
             machine.restore(plan, world).await;
+        }
+    }
+
+    /// Waits until the consumer group has processed and committed all records, if this run has one.
+    #[cfg(madsim)]
+    pub async fn group_catches_up(&self, plan: &Plan, world: &World) {
+        if plan.workload.members > 0 {
+            self.reader
+                .spawn(members::caught_up(plan.clone(), world.clone()))
+                .await
+                .expect("the reader does not panic");
         }
     }
 

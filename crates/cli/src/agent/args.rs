@@ -84,6 +84,10 @@ pub struct Flags {
     #[arg(long, env = "SEEDLOG_KAFKA_PARTITIONS", default_value = "1", value_name = "N")]
     pub kafka_partitions: String,
 
+    /// Delete a consumer group and its offsets when it has had neither a member nor a commit for this long
+    #[arg(long, env = "SEEDLOG_GROUP_RETENTION", default_value = "7d", value_name = "DURATION")]
+    pub group_retention: String,
+
     /// Gossip addresses of nodes of the cluster to join; the node tries them until one answers
     #[arg(
         long,
@@ -244,7 +248,7 @@ pub struct Flags {
 }
 
 /// The names of all settings, in the order of the help: the keys that a file may have.
-pub const NAMES: [&str; 37] = [
+pub const NAMES: [&str; 38] = [
     "data-dir",
     "node-name",
     "bootstrap",
@@ -253,6 +257,7 @@ pub const NAMES: [&str; 37] = [
     "leave-on-terminate",
     "auto-create-topics",
     "kafka-partitions",
+    "group-retention",
     "start-join-addrs",
     "bind-addr",
     "advertise-host",

@@ -28,6 +28,7 @@ pub struct Settings {
     leave_on_terminate: Set<bool>,
     auto_create_topics: Set<bool>,
     kafka_partitions: Set<u32>,
+    group_retention: Set<Age>,
     start_join_addrs: Option<Set<Vec<HostPort>>>,
     bind_addr: Set<HostPort>,
     advertise_host: Option<Set<String>>,
@@ -68,6 +69,7 @@ impl Settings {
             leave_on_terminate: layers.with_default("leave-on-terminate", &args.leave_on_terminate)?,
             auto_create_topics: layers.with_default("auto-create-topics", &args.auto_create_topics)?,
             kafka_partitions: layers.with_default("kafka-partitions", &args.kafka_partitions)?,
+            group_retention: layers.with_default("group-retention", &args.group_retention)?,
             start_join_addrs: layers.optional("start-join-addrs", joined(&args.start_join_addrs).as_deref())?,
             bind_addr: layers.with_default("bind-addr", &args.bind_addr)?,
             advertise_host: layers.optional("advertise-host", args.advertise_host.as_deref())?,
@@ -140,6 +142,7 @@ impl Settings {
         config.leave_on_stop = self.leave_on_terminate.value;
         config.auto_create_topics = self.auto_create_topics.value;
         config.kafka_partitions = self.kafka_partitions.value;
+        config.group_retention = Duration::from_millis(self.group_retention.value.0);
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
         self.gossip(&mut config).await?;

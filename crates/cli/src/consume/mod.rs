@@ -1,22 +1,24 @@
 //! `seedlog consume`: prints records.
 
 mod format;
+mod member;
 mod show;
 mod source;
 mod start;
 
 use crate::connect::{self, ClusterConnection};
 use crate::failure::Failure;
+use crate::moment::Age;
 use crate::output::{Output, Reader, written};
 use crate::own_trace::OwnTrace;
 use crate::size::Size;
 use clap::Args;
 use format::Format;
 use futures_util::FutureExt as _;
-use seedlog_client::{DEFAULT_TOPIC, TraceContext};
+use seedlog_client::{DEFAULT_TOPIC, Record, Strategy, TraceContext};
 use show::Shape;
 use source::Source;
-use start::StartAt;
+pub use start::StartAt;
 use std::io::{self, BufWriter, Write};
 use std::pin::pin;
 use std::process::ExitCode;
@@ -32,6 +34,11 @@ and there is no order between partitions. --from applies to each partition, -n a
 Without --follow the command reads one partition after the other, up to its end at the start of the command. If a
 server stops, the command continues with another server at the next record.
 
+With --group the command shares the partitions with the other members of the group, and goes on where the group has
+stopped; --from applies only to partitions for which the group has no offset yet. It commits what it has written out,
+once a second and at its end. Without --follow it ends at the end of its partitions. `seedlog group` shows and moves
+the offsets.
+
 With --json each line is an object with partition, offset, value_text, term, append_time_ms and timestamp_ms, and with
 key_text, headers and type if the record has them. Bytes that are not text are in base64, in the fields value and key
 instead. A tombstone has null in the field value. `seedlog produce --json` reads these lines.
@@ -43,6 +50,7 @@ Examples:
   seedlog consume --from 10 -n 5
   seedlog consume --from -10                           the last ten records
   seedlog consume -t orders --follow                   all partitions, and then new records
+  seedlog consume -t orders --group workers --follow   a share of the partitions
   seedlog consume -t orders -p 2 --from 100
   seedlog consume -t orders --format '%p %o %T %k %s\\n'
   seedlog consume --follow --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400
@@ -56,6 +64,19 @@ pub struct Consume {
     /// Read only this partition [default: all]
     #[arg(long, short, value_name = "N")]
     pub partition: Option<u32>,
+
+    /// Read as a member of this consumer group, see below
+    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::group::name)]
+    #[arg(conflicts_with = "partition")]
+    pub group: Option<String>,
+
+    /// How the group shares partitions: range, roundrobin or cooperative-sticky [default: range,roundrobin]
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "group", value_parser = member::strategy)]
+    pub strategy: Vec<Strategy>,
+
+    /// The group goes on without this member after so long without a heartbeat [default: 10s]
+    #[arg(long, value_name = "TIME", requires = "group")]
+    pub session_timeout: Option<Age>,
 
     /// Where to start: `earliest`, `latest`, an offset, `-N` for the last N records, or a time, see below
     #[arg(
@@ -114,32 +135,47 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     let addr = &args.cluster.servers.shown();
     let (cluster, _) = connect::cluster(&args.cluster).await?;
     let cluster = cluster.within(span).topic(&args.topic);
-    let mut source = Source::open(&cluster, &args.topic, addr, args.partition, args.from, args.follow).await?;
-    if args.count == Some(0) {
-        return Ok(ExitCode::SUCCESS);
-    }
-    let out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
-    let stop = Stop { count: args.count, bytes_max: args.max_bytes.map(|Size(bytes)| bytes) };
+    let stop = Stop { count: args.count, bytes: args.max_bytes.map(|Size(bytes)| bytes), has_printed: false };
     let shape = match &args.format {
         Some(format) => Shape::Format(format.clone()),
         None if args.raw => Shape::Raw,
         None if args.json || format == Output::Json => Shape::Json,
         None => Shape::Line,
     };
-    copy(&mut source, out, stop, &shape).await?;
+    if let Some(group) = &args.group {
+        return member::run(args, &cluster, group, stop, &shape).await.map(|()| ExitCode::SUCCESS);
+    }
+    let mut source = Source::open(&cluster, &args.topic, addr, args.partition, args.from, args.follow).await?;
+    if args.count != Some(0) {
+        copy(&mut source, BufWriter::with_capacity(64 << 10, io::stdout().lock()), stop, &shape).await?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 
-/// When to stop.
+/// What is left of `-n` and `--max-bytes`.
 struct Stop {
     count: Option<u64>,
-    bytes_max: Option<u64>,
+    bytes: Option<u64>,
+    has_printed: bool,
 }
 
-async fn copy(source: &mut Source, mut out: impl Write, stop: Stop, shape: &Shape) -> Result<(), Failure> {
-    let mut copied = 0;
-    let mut bytes = 0;
-    loop {
+impl Stop {
+    /// Counts the record, if it is to be printed.
+    fn admits(&mut self, record: &Record) -> bool {
+        let bytes = record.value.len() as u64;
+        let admits = !self.is_reached() && (!self.has_printed || self.bytes.is_none_or(|left| bytes <= left));
+        self.count = self.count.map(|left| left.saturating_sub(1));
+        (self.bytes, self.has_printed) = (self.bytes.map(|left| left.saturating_sub(bytes)), true);
+        admits
+    }
+
+    fn is_reached(&self) -> bool {
+        self.count == Some(0) || (self.has_printed && self.bytes == Some(0))
+    }
+}
+
+async fn copy(source: &mut Source, mut out: impl Write, mut stop: Stop, shape: &Shape) -> Result<(), Failure> {
+    while !stop.is_reached() {
         // Flush before waiting for a new record, so that the reader sees all records so far.
         let mut coming = pin!(source.next());
         let next = match coming.as_mut().now_or_never() {
@@ -155,16 +191,11 @@ async fn copy(source: &mut Source, mut out: impl Write, stop: Stop, shape: &Shap
             written(out.flush())?;
             return next.map(drop);
         };
-        bytes += record.value.len() as u64;
-        if copied > 0 && stop.bytes_max.is_some_and(|max| bytes > max) {
+        if !stop.admits(&record) {
             break;
         }
         if written(shape.write(&mut out, &record))? == Reader::Gone {
             return Ok(());
-        }
-        copied += 1;
-        if Some(copied) == stop.count || stop.bytes_max.is_some_and(|max| bytes >= max) {
-            break;
         }
     }
     written(out.flush()).map(drop)

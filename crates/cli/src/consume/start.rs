@@ -3,7 +3,7 @@
 use crate::moment::Moment;
 use std::str::FromStr;
 
-/// The value of `--from`.
+/// The value of `--from`, and of `--to` of `seedlog group seek`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartAt {
     Earliest,
@@ -20,14 +20,14 @@ impl FromStr for StartAt {
     fn from_str(given: &str) -> Result<StartAt, String> {
         let last = given.strip_prefix('-').map(str::parse);
         match (given, given.parse(), given.parse()) {
-            // The second word of each pair is kcat's.
-            ("earliest" | "beginning", ..) => Ok(StartAt::Earliest),
+            // `beginning` and `end` are kcat's words.
+            ("earliest" | "beginning" | "start", ..) => Ok(StartAt::Earliest),
             ("latest" | "end", ..) => Ok(StartAt::Latest),
             (_, Ok(offset), _) => Ok(StartAt::Offset(offset)),
             (_, _, Ok(moment)) => Ok(StartAt::Time(moment)),
             _ => last.and_then(Result::ok).map(StartAt::Last).ok_or_else(|| {
                 format!(
-                    "{given:?} is neither `earliest`, `latest`, an offset (0, 1, 2, ...), a number of last records \
+                    "{given:?} is neither `earliest` (or `start`), `latest` (or `end`), an offset (0, 1, 2, ...), a number of last records \
                  (-10) nor a time (2026-11-24T10:00:00Z, \
                  @1764000000, -1h)"
                 )

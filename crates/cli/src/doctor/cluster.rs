@@ -88,9 +88,12 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
     report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
     report.findings.extend(misleading.into_iter().map(|(_, located)| located));
-    let said = report.answers.iter().flat_map(|answer| {
-        let located = |finding: &Finding| Located { node: Some(answer.node.clone()), finding: finding.clone() };
-        answer.said.findings.iter().map(located)
+    let said = report.answers.iter().enumerate().flat_map(|(nth, answer)| {
+        // All nodes find the same about groups.
+        answer.said.findings.iter().filter_map(move |finding| match finding.reason.starts_with("GROUP_") {
+            true => (nth == 0).then(|| Located { node: None, finding: finding.clone() }),
+            false => Some(Located { node: Some(answer.node.clone()), finding: finding.clone() }),
+        })
     });
     let compared = compare::findings(&report.members, &report.answers);
     report.findings = std::mem::take(&mut report.findings).into_iter().chain(said).chain(compared).collect();

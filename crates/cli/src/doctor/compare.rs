@@ -10,10 +10,11 @@ use std::time::Duration;
 /// Clocks that a program synchronises differ by milliseconds.
 const CLOCKS_APART_MS: i64 = 1000;
 /// Settings that should be the same on all nodes.
-const SAME: [&str; 7] = [
+const SAME: [&str; 8] = [
     "advertise-client-addr",
     "auto-create-topics",
     "kafka-partitions",
+    "group-retention",
     "heartbeat-ms",
     "record-bytes-max",
     "batch-bytes-max",

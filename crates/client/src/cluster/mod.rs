@@ -1,6 +1,8 @@
 //! A client of a whole cluster. It finds the servers, writes to the leader and reads from the followers, and repeats
 //! failed calls where this cannot write records twice.
 
+mod coordinator;
+mod groups;
 mod health;
 mod last_read;
 mod options;
@@ -14,6 +16,7 @@ mod topics;
 mod tries;
 mod view;
 
+pub(crate) use coordinator::Coordinator;
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};
@@ -48,7 +51,7 @@ pub struct Cluster {
     options: ClusterOptions,
     /// The span to which the calls belong.
     trace: Option<Context>,
-    target: Target,
+    pub(crate) target: Target,
     /// They send the records of [`Cluster::produce`]. The first call for a topic starts its producer.
     producers: Arc<Mutex<BTreeMap<Target, Arc<Producer>>>>,
 }

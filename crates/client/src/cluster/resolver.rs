@@ -178,6 +178,11 @@ impl Resolver {
     /// The server at this address has failed: avoid it for a while, and then use a new connection.
     pub fn failed(&self, address: &str) {
         self.shared.failed(address);
+        self.ask_again();
+    }
+
+    /// Another server may lead now.
+    pub fn ask_again(&self) {
         self.shared.ask.notify_one();
     }
 

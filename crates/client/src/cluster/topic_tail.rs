@@ -52,6 +52,8 @@ pub struct TopicTail {
     reads: VecDeque<(u32, Task<Read>)>,
     asking: Option<Task<Result<Topic, Error>>>,
     is_described: bool,
+    /// The tail reads only the partitions that the caller seeks in.
+    is_selective: bool,
     /// The answer from which the next records come, and its partition.
     received: Received,
     current: u32,
@@ -86,7 +88,13 @@ impl Place {
 impl TopicTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
         let (places, due, reads, received) = Default::default();
-        TopicTail { cluster, start, places, due, reads, asking: None, is_described: false, received, current: 0 }
+        let (is_described, is_selective) = (false, false);
+        TopicTail { cluster, start, places, due, reads, asking: None, is_described, is_selective, received, current: 0 }
+    }
+
+    /// A tail without partitions. [`TopicTail::seek`] adds one. `cluster` must have the id of its topic.
+    pub(crate) fn selective(cluster: Cluster) -> TopicTail {
+        TopicTail { is_described: true, is_selective: true, ..TopicTail::new(cluster, Start::Earliest) }
     }
 
     /// Waits for the next record of any partition. Dropping the future loses no record.
@@ -106,16 +114,38 @@ impl TopicTail {
         }
     }
 
+    /// Adds the records of the same answer that follow the last one, until `records` has `count_max`.
+    pub(crate) fn add_received(&mut self, records: &mut Vec<Record>, count_max: usize) {
+        let received = std::iter::from_fn(|| self.received.pop()?.ok());
+        records.extend(received.take(count_max.saturating_sub(records.len())));
+        if let Some(last) = records.last() {
+            self.place(self.current).next = Start::Offset(last.offset + 1);
+        }
+    }
+
     /// Makes the record at `offset` the next one of its partition.
     pub fn seek(&mut self, partition: u32, offset: u64) {
-        if self.places.insert(partition, Place::at(Start::Offset(offset), None)).is_some() {
+        self.drop_place(partition);
+        self.places.insert(partition, Place::at(Start::Offset(offset), None));
+        self.plan(partition);
+    }
+
+    /// A selective tail no longer reads the partition.
+    pub(crate) fn forget(&mut self, partition: u32) {
+        self.drop_place(partition);
+        if self.places.len() == READS_MAX {
+            self.plan_all();
+        }
+    }
+
+    fn drop_place(&mut self, partition: u32) {
+        if self.places.remove(&partition).is_some() {
             self.due.retain(|due| *due != partition);
             self.reads.retain(|(read, _)| *read != partition);
         }
         if self.current == partition {
             self.received = Received::default();
         }
-        self.plan(partition);
     }
 
     /// The offset of the next record of the partition, if it is known.
@@ -129,11 +159,15 @@ impl TopicTail {
     }
 
     fn place(&mut self, partition: u32) -> &mut Place {
-        self.places.get_mut(&partition).expect("no place is removed")
+        self.places.get_mut(&partition).expect("a removed place has no read and no records")
     }
 
     fn reads_wait(&self) -> bool {
         self.places.len() <= READS_MAX
+    }
+
+    fn plan_all(&mut self) {
+        self.places.keys().copied().collect::<Vec<_>>().into_iter().for_each(|partition| self.plan(partition));
     }
 
     /// Queues a read of the partition, if it needs one.
@@ -180,17 +214,9 @@ impl TopicTail {
     /// Handles the next description or the next answer to a read.
     fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
         self.begin_reads();
-        let pause = if self.reads_wait() { ASK_FOR_PARTITIONS } else { ASK_FOR_RECORDS };
-        let asking = self.asking.get_or_insert_with(|| {
-            let (cluster, pauses) = (self.cluster.clone(), self.is_described);
-            Task::spawn(async move {
-                if pauses {
-                    clock::sleep(pause).await;
-                }
-                cluster.info().await
-            })
-        });
-        if let Poll::Ready(topic) = Pin::new(asking).poll(context) {
+        if !(self.is_selective && self.reads_wait())
+            && let Poll::Ready(topic) = self.poll_description(context)
+        {
             self.asking = None;
             return Poll::Ready(
                 topic.map(|topic| self.described(&topic)).map_err(|error| TailError { partition: None, error }),
@@ -206,9 +232,26 @@ impl TopicTail {
         Poll::Pending
     }
 
+    fn poll_description(&mut self, context: &mut Context<'_>) -> Poll<Result<Topic, Error>> {
+        let pause = if self.reads_wait() { ASK_FOR_PARTITIONS } else { ASK_FOR_RECORDS };
+        let asking = self.asking.get_or_insert_with(|| {
+            let (cluster, pauses) = (self.cluster.clone(), self.is_described);
+            Task::spawn(async move {
+                if pauses {
+                    clock::sleep(pause).await;
+                }
+                cluster.info().await
+            })
+        });
+        Pin::new(asking).poll(context)
+    }
+
     fn described(&mut self, topic: &Topic) {
         self.cluster.target.topic_id = Some(topic.id);
         for (number, partition) in (0..).zip(&topic.partitions) {
+            if self.is_selective && !self.places.contains_key(&number) {
+                continue;
+            }
             let end = partition.next_offset;
             let new = match self.start {
                 Start::Latest => Place::at(Start::Offset(end), Some(end)),
@@ -222,7 +265,7 @@ impl TopicTail {
             }
             place.end = end;
         }
-        (0..topic.partitions.len() as u32).for_each(|partition| self.plan(partition));
+        self.plan_all();
         // All records of a partition that is added later are new.
         if matches!(self.start, Start::Latest | Start::Offset(_)) {
             self.start = Start::Offset(0);

@@ -4,10 +4,12 @@
 //! A copied record keeps its partition and its offset. So the end of a partition at the destination is the mirror's
 //! position, and the mirror stores nothing that a crash could lose. Two mirrors of the same source slow each other down
 //! but do no harm. Batches stay whole and compressed. Only the term and the append time are those of the destination.
+//! The mirror also copies the committed offsets of consumer groups, about once a second.
 
 mod copy;
 mod error;
 mod look;
+mod offsets;
 mod pair;
 mod run;
 
@@ -16,6 +18,7 @@ pub use look::Standing;
 pub use pair::PartitionStanding;
 
 use crate::cluster::Cluster;
+use crate::error::Error;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::ops::Range;
@@ -72,6 +75,8 @@ pub enum News {
     Skipped { topic: String, partition: u32, trimmed: Range<u64> },
     /// The source no longer lists this topic. The destination keeps its copy.
     SourceDeleted { topic: String },
+    /// The destination does not take the committed offsets of this group. The mirror goes on, and tries them again.
+    OffsetsRefused { group: String, error: Error },
     /// The mirror cannot copy now and will try again.
     Trouble { error: MirrorError },
 }

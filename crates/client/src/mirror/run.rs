@@ -6,7 +6,10 @@ use super::{Mirror, MirrorError, News, Side};
 use crate::cluster::{PAUSE_LEAST, next_pause};
 use seedlog_api::v1::{Topic, TopicChange};
 use seedlog_runtime::clock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
 
 type Tell<'a> = &'a mut (dyn FnMut(News) + Send);
 
@@ -18,6 +21,8 @@ struct Run {
     first_ends: Option<BTreeMap<(u32, u32), u64>>,
     /// The last records of all partitions were compared, and nothing has failed since.
     is_compared: bool,
+    offsets_copied: Option<clock::Instant>,
+    refused_groups: BTreeSet<String>,
 }
 
 impl Mirror {
@@ -90,7 +95,13 @@ impl Mirror {
             }
         }
         self.for_each(&turns, |(pair, standing)| self.copy(pair, standing)).await?;
-        Ok(turns.len())
+        let (turns, is_due) =
+            (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));
+        if is_due || (turns == 0 && self.options.ends_at_end) {
+            run.offsets_copied = Some(clock::now());
+            self.copy_offsets(&pairs, &mut run.refused_groups, tell).await?;
+        }
+        Ok(turns)
     }
 
     /// Makes the copy exist, name its source and have all partitions. Returns its id.

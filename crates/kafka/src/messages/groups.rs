@@ -5,9 +5,6 @@ use crate::error_code::ErrorCode;
 use crate::wire::messages;
 use bytes::Bytes;
 
-pub type HeartbeatResponse = MemberResponse;
-pub type LeaveGroupResponse = MemberResponse;
-
 messages! {
     JoinGroupRequest {
         group: String,
@@ -28,6 +25,7 @@ messages! {
         throttle_time_ms: i32 [2..],
         error: ErrorCode,
         generation: i32 = -1,
+        /// After an error, seedlog puts the reason here. Kafka's own clients ignore it.
         protocol: String,
         leader_id: String,
         member_id: String,
@@ -66,14 +64,32 @@ messages! {
         instance_id: Option<String> [3..],
     }
 
-    MemberResponse {
+    HeartbeatResponse {
         throttle_time_ms: i32 [1..],
         error: ErrorCode,
     }
 
     LeaveGroupRequest {
         group: String,
+        member_id: String [..=2],
+        members: Vec<LeavingMember> [3..],
+    }
+
+    /// The id may be empty if the instance id is given.
+    LeavingMember {
         member_id: String,
+        instance_id: Option<String>,
+    }
+
+    LeaveGroupResponse {
+        throttle_time_ms: i32 [1..],
+        error: ErrorCode,
+        members: Vec<LeftMember> [3..],
+    }
+
+    LeftMember {
+        member: LeavingMember,
+        error: ErrorCode,
     }
 
     OffsetCommitRequest {

@@ -76,7 +76,7 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 6;
+const VERSION: u8 = 7;
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 
 use crate::state::codec;
 use crate::state::entry::BadPayload;
+use crate::state::groups::GroupChange;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, TopicId};
 use crate::state::settings::TopicChange;
@@ -49,6 +50,14 @@ pub enum Command {
         term: u64,
         level: FeatureLevel,
     },
+    Group {
+        name: String,
+        change: GroupChange,
+    },
+    /// Deletes the groups that have had neither a member nor a commit for this counted time.
+    ExpireGroups {
+        idle_ms: u64,
+    },
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -56,7 +65,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 9 } else { 8 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 11 } else { 10 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -74,9 +83,9 @@ impl Command {
         }
     }
 
-    /// Whether every producer can cause this command. Such a command needs memory and disk space as records do.
-    pub fn comes_from_producers(&self) -> bool {
-        matches!(self, Command::CreateTopic { .. } | Command::RegisterProducer { .. })
+    /// Whether every producer or reader can cause this command. Such a command needs memory and disk space as records do.
+    pub fn comes_from_clients(&self) -> bool {
+        matches!(self, Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. })
     }
 
     pub fn encode(&self) -> Bytes {
@@ -110,6 +119,8 @@ mod tests {
             (Command::RegisterProducer { id: 9 }, &[5, 9]),
             (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
             (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),
+            (Command::Group { name: "g".into(), change: GroupChange::Delete }, &[8, 1, b'g', 4]),
+            (Command::ExpireGroups { idle_ms: 9 }, &[9, 9]),
         ] {
             assert_eq!(command.encode(), bytes);
             assert_eq!((Command::decode(bytes), unknown_tag(bytes)), (Ok(command), None));

@@ -21,11 +21,11 @@ use std::fmt;
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster. Development versions with other formats had the levels 1 to 3.
-    pub const FIRST: FeatureLevel = FeatureLevel(4);
+    /// The level of a new cluster. Development versions with other formats had the levels 1 to 4.
+    pub const FIRST: FeatureLevel = FeatureLevel(5);
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 5 } else { 4 });
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 6 } else { 5 });
 }
 
 impl Default for FeatureLevel {

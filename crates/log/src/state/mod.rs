@@ -7,6 +7,8 @@ pub(crate) mod checkpoint;
 pub(crate) mod codec;
 pub(crate) mod command;
 pub(crate) mod entry;
+pub(crate) mod generation;
+pub(crate) mod groups;
 pub(crate) mod level;
 pub(crate) mod partition;
 pub(crate) mod producers;

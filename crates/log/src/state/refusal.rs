@@ -29,6 +29,35 @@ pub enum Refusal {
     NotMirrored,
     #[error(transparent)]
     Topic(#[from] BadTopic),
+    #[error(transparent)]
+    Group(#[from] BadGroup),
+}
+
+/// Why a consumer group cannot be changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum BadGroup {
+    #[error("there is no such group")]
+    Unknown,
+    #[error("generation {given} is not current: the group has generation {current}")]
+    Generation { given: u32, current: u32 },
+    #[error("the group has no member with this id")]
+    UnknownMember,
+    #[error("another member has taken over the instance id of this one")]
+    FencedInstance,
+    #[error("the members have no assignments yet")]
+    Rebalancing,
+    #[error("the group has members ({members} now): stop them first")]
+    HasMembers { members: usize },
+    #[error("the metadata of an offset has {bytes} bytes, the limit is {max}")]
+    Metadata { bytes: usize, max: usize },
+    #[error("the cluster has {max} groups, which is the limit")]
+    TooManyGroups { max: usize },
+    #[error("the group has {max} members, which is the limit")]
+    TooManyMembers { max: usize },
+    #[error("the members and offsets of the group would take {bytes} bytes, the limit is {max}")]
+    TooLarge { bytes: usize, max: usize },
+    #[error("all groups together would take {bytes} bytes, the limit is {max}")]
+    AllTooLarge { bytes: usize, max: usize },
 }
 
 /// Why a topic cannot be created, changed or deleted.

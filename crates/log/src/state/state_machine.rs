@@ -6,6 +6,7 @@ use crate::state::ages::Ages;
 use crate::state::batch::{Append, AppendHeader};
 use crate::state::command::Command;
 use crate::state::entry::{BadPayload, Entry, EntryId, Kind};
+use crate::state::groups::{Groups, Now};
 use crate::state::level::FeatureLevel;
 use crate::state::partition::Placement;
 use crate::state::producers::Producers;
@@ -15,7 +16,7 @@ use seedlog_records::ProducerSequence;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Copies of a state share the topics and the producers until one copy changes them.
+/// Copies of a state share the topics, the producers and the groups until one copy changes them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct State {
     /// Append time of the last entry, in milliseconds since 1970.
@@ -30,6 +31,7 @@ pub struct State {
     pub deleted_end: u64,
     pub topics: Arc<Topics>,
     pub producers: Arc<Producers>,
+    pub groups: Arc<Groups>,
     pub ages: Ages,
 }
 
@@ -171,6 +173,7 @@ impl State {
                 let deleted = self.topics_mut().delete(topic)?;
                 let exists = |id| self.topics.partition(id).is_some();
                 Arc::make_mut(&mut self.producers).keep_partitions(exists, self.topics.next_id());
+                Arc::make_mut(&mut self.groups).keep_partitions(exists);
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Topic(deleted.into())
             }
@@ -196,6 +199,15 @@ impl State {
             Command::RaiseLevel { level, .. } => {
                 self.level = level.max(self.level);
                 Outcome::LevelRaised { level: self.level }
+            }
+            Command::Group { name, change } => {
+                let now = Now { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() };
+                Arc::make_mut(&mut self.groups).change(&name, change, &self.topics, now)?;
+                Outcome::Nothing
+            }
+            Command::ExpireGroups { idle_ms } => {
+                Arc::make_mut(&mut self.groups).expire(self.ages.counted_ms(), idle_ms);
+                Outcome::Nothing
             }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,

@@ -23,6 +23,7 @@ use openraft::raft::{
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::raft_client::RaftClient;
+use seedlog_groups as groups;
 use seedlog_log::{CheckedBytes, Checkpoint, Identity};
 use seedlog_runtime::rpc::{Dialer, MESSAGE_BYTES_MAX, node_wire as as_encoded};
 use seedlog_runtime::{clock, select};
@@ -40,6 +41,11 @@ use tonic::{Code, Status};
 /// wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even more.
 const GATHER_MAX: Duration = Duration::from_millis(2);
 
+/// A server takes 1,024 calls on a connection.
+const GROUP_CALLS_PER_CONNECTION: usize = 512;
+
+/// A client with its address. The number of references tells how many calls use it.
+type SharedClient = Arc<(String, Client)>;
 type Client = RaftClient<Channel>;
 type Failure = RPCError<TypeConfig>;
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -54,6 +60,8 @@ pub struct Peers {
     patience: Duration,
     /// Clients for single calls, by node, with the address of each.
     clients: Arc<Mutex<BTreeMap<u64, (String, Client)>>>,
+    /// Clients for the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
+    group_clients: Arc<Mutex<Vec<SharedClient>>>,
     acknowledged: Acknowledged,
     clocks: PeerClocks,
     contact: Contact,
@@ -69,6 +77,7 @@ impl Peers {
             addresses,
             patience,
             clients: Arc::default(),
+            group_clients: Arc::default(),
             acknowledged: Acknowledged::default(),
             clocks: PeerClocks::default(),
             contact: Contact::new(),
@@ -118,6 +127,30 @@ impl Peers {
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
         let answer = as_encoded(within(self.patience, client.read_index(request)).await?.into_inner())?;
         answer.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
+    }
+
+    /// Gives the request of a group's member to the leader.
+    ///
+    /// # Errors
+    /// If the node does not lead, or does not answer in time. A join and a sync have no time limit.
+    pub async fn coordinate(&self, leader: &LeaderHint, request: &groups::Request) -> Result<groups::Response, Status> {
+        let shared = self.group_client(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
+        let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
+        let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
+        let answer = as_encoded(within(longest, shared.1.clone().coordinate(request)).await?.into_inner())?;
+        groups::Response::decode(&answer.response).ok_or_else(|| Status::internal("the answer does not decode"))
+    }
+
+    /// Each call holds a reference to its client.
+    fn group_client(&self, address: String) -> Result<Arc<(String, Client)>, Status> {
+        let mut clients = self.group_clients.lock().expect("no holder panics");
+        clients.retain(|client| client.0 == address);
+        if let Some(client) = clients.iter().find(|client| Arc::strong_count(client) <= GROUP_CALLS_PER_CONNECTION) {
+            return Ok(client.clone());
+        }
+        let client = Arc::new((address.clone(), self.dial(&address)?));
+        clients.push(client.clone());
+        Ok(client)
     }
 
     /// Asks another node how many bytes of records still fit on its disk.

@@ -15,8 +15,8 @@ use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::raft_server::{Raft, RaftServer};
 use seedlog_log::{Checkpoint, EntrySource, Identity};
-use seedlog_runtime::clock;
 use seedlog_runtime::rpc::{MESSAGE_BYTES_MAX, Services, node_wire as as_encoded};
+use seedlog_runtime::{clock, select};
 use std::sync::Arc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -208,6 +208,21 @@ impl Raft for Service {
         let node = self.node(request.route.as_ref())?;
         let read = node.read_log_id_here().await.map_err(|error| Status::unavailable(error.to_string()))?;
         answer(v1::ReadIndexResponse { read: Some(wire::log_id(read)) })
+    }
+
+    async fn coordinate(
+        &self,
+        request: Request<v1::CoordinateRequest>,
+    ) -> Result<Response<v1::CoordinateResponse>, Status> {
+        let v1::CoordinateRequest { route, request } = received(request)?;
+        let node = self.node(route.as_ref())?;
+        let request = seedlog_groups::Request::decode(&{ request });
+        let request = request.ok_or_else(|| Status::invalid_argument("the request does not decode"))?;
+        let response = select! {
+            response = node.coordinate_here(request) => response.map_err(|error| error.to_string()),
+            () = node.clone().peer_streams_ended() => Err("this node stops".to_owned()),
+        };
+        answer(v1::CoordinateResponse { response: response.map_err(Status::unavailable)?.encode().into() })
     }
 
     async fn room(&self, request: Request<v1::RoomRequest>) -> Result<Response<v1::RoomResponse>, Status> {

@@ -14,6 +14,7 @@ pub struct Applied {
     pub kept_records: u64,
     pub appended_records: u64,
     pub deleted_end: u64,
+    pub has_groups: bool,
 }
 
 impl From<&Checkpoint> for Applied {
@@ -26,6 +27,7 @@ impl From<&Checkpoint> for Applied {
             kept_records: state.topics.kept_records(),
             appended_records: state.appended_records,
             deleted_end: state.deleted_end,
+            has_groups: state.groups.iter().len() > 0,
         }
     }
 }

@@ -18,10 +18,10 @@ pub(super) fn split(socket: impl AsyncRead + AsyncWrite + Send + Sync + 'static)
 }
 
 impl ByteReader {
-    /// Returns when a byte has arrived, or the connection has ended. Takes no byte.
-    pub async fn readable(&mut self) {
+    /// Returns true when a byte has arrived, and false when the connection has ended. Takes no byte.
+    pub async fn readable(&mut self) -> bool {
         // The next read gets the error.
-        let _ = self.0.fill_buf().await;
+        self.0.fill_buf().await.is_ok_and(|arrived| !arrived.is_empty())
     }
 
     /// Returns exactly `length` bytes, and takes their memory at once. A cancelled call loses bytes.

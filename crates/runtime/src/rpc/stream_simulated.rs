@@ -49,10 +49,8 @@ async fn delay(link: Link) {
 
 impl ByteReader {
     /// Sees only the bytes of packets that an earlier read has taken. The serve loop notices the end of the connection.
-    pub async fn readable(&mut self) {
-        if self.arrived.is_empty() {
-            std::future::pending().await
-        }
+    pub async fn readable(&mut self) -> bool {
+        !self.arrived.is_empty() || std::future::pending().await
     }
 
     pub async fn read(&mut self, length: usize) -> io::Result<Bytes> {

@@ -187,7 +187,9 @@ fn status_of(error: &ApiError) -> StatusCode {
     match error {
         ApiError::OffsetOutOfRange { .. } | ApiError::UnknownPartition { .. } => StatusCode::NOT_FOUND,
         ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } => StatusCode::NOT_FOUND,
-        ApiError::UnknownServer { .. } => StatusCode::NOT_FOUND,
+        ApiError::UnknownServer { .. } | ApiError::UnknownGroup { .. } => StatusCode::NOT_FOUND,
+        ApiError::GroupRefused { .. } => StatusCode::PRECONDITION_FAILED,
+        ApiError::StaleMember { .. } => StatusCode::CONFLICT,
         ApiError::BadServerId { .. } | ApiError::PartitionRequired { .. } => StatusCode::BAD_REQUEST,
         ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         ApiError::EmptyRequest | ApiError::RecordAndRecords | ApiError::Malformed { .. } => StatusCode::BAD_REQUEST,

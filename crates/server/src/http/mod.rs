@@ -14,6 +14,7 @@ mod events;
 mod failure;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
+mod groups;
 mod health;
 mod hosts;
 mod large_body;

@@ -109,6 +109,8 @@ mod tests {
             ApiError::TopicRefused { what: text() }.into(),
             ApiError::Mirrored { name: text() }.into(),
             ApiError::OtherCluster { expected: text(), found: text() }.into(),
+            ApiError::UnknownGroup { name: text() }.into(),
+            ApiError::GroupRefused { name: text(), what: text() }.into(),
             ApiError::NoLeader.into(),
             ApiError::NotReady { what: text() }.into(),
             ApiError::Starting { what: text() }.into(),
@@ -149,8 +151,9 @@ mod tests {
                     ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } | ApiError::TopicExists { .. } => {}
                     ApiError::UnknownPartition { .. } | ApiError::PartitionRequired { .. } => {}
                     ApiError::TopicRefused { .. } | ApiError::Mirrored { .. } | ApiError::EpochTooOld { .. } => {}
-                    // A mirror uses gRPC.
-                    ApiError::NotMirrored { .. } => {}
+                    ApiError::UnknownGroup { .. } | ApiError::GroupRefused { .. } => {}
+                    // A mirror and the members of a group use gRPC.
+                    ApiError::NotMirrored { .. } | ApiError::StaleMember { .. } => {}
                 },
             }
         }

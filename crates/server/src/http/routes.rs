@@ -6,8 +6,8 @@ use super::hosts::Hosts;
 use super::large_body;
 use super::query::Query;
 use super::{
-    activity, admin, answer, chapter_1, diagnose, events, health, metrics, openapi, page, producers, records, servers,
-    topics,
+    activity, admin, answer, chapter_1, diagnose, events, groups, health, metrics, openapi, page, producers, records,
+    servers, topics,
 };
 use crate::call::{self, Call};
 use crate::endpoints::Stage;
@@ -42,6 +42,11 @@ pub enum Endpoint {
     SetTopic,
     DeleteTopic,
     Trim,
+    ListGroups,
+    DescribeGroup,
+    DeleteGroup,
+    GetOffsets,
+    CommitOffsets,
     RemoveServer,
     ReplaceServer,
     TransferLeader,
@@ -68,6 +73,11 @@ pub static ROUTES: &[(&str, Method, Endpoint)] = &[
     ("/v1/topics/{topic}/records", Method::POST, Endpoint::Produce),
     ("/v1/topics/{topic}/tail", Method::GET, Endpoint::Tail),
     ("/v1/topics/{topic}/trim", Method::POST, Endpoint::Trim),
+    ("/v1/groups", Method::GET, Endpoint::ListGroups),
+    ("/v1/groups/{group}", Method::GET, Endpoint::DescribeGroup),
+    ("/v1/groups/{group}", Method::DELETE, Endpoint::DeleteGroup),
+    ("/v1/groups/{group}/offsets", Method::GET, Endpoint::GetOffsets),
+    ("/v1/groups/{group}/offsets", Method::PUT, Endpoint::CommitOffsets),
     ("/v1/producers", Method::POST, Endpoint::RegisterProducer),
     ("/v1/servers", Method::GET, Endpoint::Servers),
     ("/v1/remove-server", Method::POST, Endpoint::RemoveServer),
@@ -93,7 +103,8 @@ impl Endpoint {
             Endpoint::Tail => Some(events::PARAMETERS),
             Endpoint::DescribeTopic => Some(&["topic_id", "producer_id"]),
             Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => Some(&["topic_id"]),
-            Endpoint::Metrics => Some(&["topic"]),
+            Endpoint::Metrics | Endpoint::GetOffsets => Some(&["topic"]),
+            Endpoint::ListGroups => Some(&["after"]),
             _ => Some(&[]),
         }
     }
@@ -112,6 +123,11 @@ impl Endpoint {
             Endpoint::SetTopic => call::Method::SetTopic,
             Endpoint::DeleteTopic => call::Method::DeleteTopic,
             Endpoint::Trim => call::Method::Trim,
+            Endpoint::ListGroups => call::Method::ListGroups,
+            Endpoint::DescribeGroup => call::Method::DescribeGroup,
+            Endpoint::DeleteGroup => call::Method::DeleteGroup,
+            Endpoint::GetOffsets => call::Method::GetOffsets,
+            Endpoint::CommitOffsets => call::Method::CommitOffsets,
             Endpoint::RemoveServer => call::Method::RemoveServer,
             Endpoint::ReplaceServer => call::Method::ReplaceServer,
             Endpoint::TransferLeader => call::Method::TransferLeader,
@@ -124,10 +140,10 @@ impl Endpoint {
     }
 
     fn takes_body(self) -> bool {
+        use Endpoint::{CommitOffsets, RemoveServer, ReplaceServer, SetLogLevels, TransferLeader};
         use Endpoint::{ConsumeOne, CreateTopic, Produce, ProduceOne, SetTopic, Trim};
-        use Endpoint::{RemoveServer, ReplaceServer, SetLogLevels, TransferLeader};
         matches!(self, ConsumeOne | CreateTopic | Produce | ProduceOne | SetTopic | Trim)
-            || matches!(self, RemoveServer | ReplaceServer | SetLogLevels | TransferLeader)
+            || matches!(self, CommitOffsets | RemoveServer | ReplaceServer | SetLogLevels | TransferLeader)
     }
 
     /// Health checks and metrics need no certificate.
@@ -137,7 +153,10 @@ impl Endpoint {
 
     fn writes(self) -> bool {
         self.takes_body() && self != Endpoint::ConsumeOne
-            || matches!(self, Endpoint::RaiseLevel | Endpoint::DeleteTopic | Endpoint::RegisterProducer)
+            || matches!(
+                self,
+                Endpoint::RaiseLevel | Endpoint::DeleteTopic | Endpoint::DeleteGroup | Endpoint::RegisterProducer
+            )
     }
 }
 
@@ -234,7 +253,8 @@ async fn run(
     body: Bytes,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
-    let topic = split_at_topic(parts.uri.path()).unwrap_or_default().0.to_owned();
+    let (_, name, _) = split_at_name(parts.uri.path());
+    let topic = name.to_owned();
     match endpoint {
         Endpoint::ProduceOne => chapter_1::produce(&service, &body).await,
         Endpoint::ConsumeOne => chapter_1::consume(&service, &body).await,
@@ -249,6 +269,11 @@ async fn run(
         Endpoint::SetTopic => topics::set(&service, topic, query, &body).await,
         Endpoint::DeleteTopic => topics::delete(&service, topic, query).await,
         Endpoint::Trim => topics::trim(&service, topic, query, &body).await,
+        Endpoint::ListGroups => groups::list(&service, query).await,
+        Endpoint::DescribeGroup => groups::describe(&service, name).await,
+        Endpoint::DeleteGroup => groups::delete(&service, name).await,
+        Endpoint::GetOffsets => groups::offsets(&service, name, query).await,
+        Endpoint::CommitOffsets => groups::commit(&service, name, &body).await,
         Endpoint::RemoveServer => admin::remove_server(&service, &body).await,
         Endpoint::ReplaceServer => admin::replace_server(&service, &body).await,
         Endpoint::TransferLeader => admin::transfer_leader(&service, &body).await,
@@ -267,14 +292,20 @@ async fn run(
     }
 }
 
-/// The name in `/v1/topics/NAME`, and the rest of the path.
-fn split_at_topic(path: &str) -> Option<(&str, &str)> {
-    let rest = path.strip_prefix("/v1/topics/")?;
-    Some(rest.split_at(rest.find('/').unwrap_or(rest.len()))).filter(|(name, _)| !name.is_empty())
+/// The start of the path as [`ROUTES`] has it, the name of its topic or group, and the rest. Without a name, the whole
+/// path is the rest.
+fn split_at_name(path: &str) -> (&'static str, &str, &str) {
+    let split = |(prefix, start)| {
+        let rest = path.strip_prefix(prefix)?;
+        let (name, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        (!name.is_empty()).then_some((start, name, rest))
+    };
+    let starts = [("/v1/topics/", "/v1/topics/{topic}"), ("/v1/groups/", "/v1/groups/{group}")];
+    starts.into_iter().find_map(split).unwrap_or(("", "", path))
 }
 
 fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
-    let (start, rest) = split_at_topic(path).map_or(("", path), |(_, rest)| ("/v1/topics/{topic}", rest));
+    let (start, _, rest) = split_at_name(path);
     let here: Vec<_> = ROUTES.iter().filter(|(at, _, _)| at.strip_prefix(start) == Some(rest)).collect();
     if here.is_empty() {
         let mut there_is: Vec<&str> = ROUTES.iter().map(|(at, _, _)| *at).collect();

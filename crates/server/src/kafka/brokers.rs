@@ -45,6 +45,13 @@ impl Brokers {
     }
 }
 
+/// Whether the caller takes this node for the coordinator of all groups.
+pub fn is_coordinator(service: &Service) -> bool {
+    let is_behind_one_address = service.kafka_addrs_outside().is_some_and(|addrs| addrs.only().is_some());
+    is_behind_one_address
+        || Brokers::for_caller(service, true).leader_id == broker_id(service.monitor().status().node_id)
+}
+
 fn broker(id: i32, address: &str) -> Option<Broker> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_matches(['[', ']']).to_owned();

@@ -7,7 +7,7 @@ use super::frame::{Frame, invalid};
 use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
-use super::{configs, fetch, metadata, no_groups, offsets, produce, topics};
+use super::{commits, configs, fetch, groups, members, metadata, offsets, produce, topics};
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use futures_util::future::join;
@@ -66,7 +66,7 @@ impl Connection {
 
     async fn handle(&mut self, mut frame: Frame<'_>) -> io::Result<()> {
         let Connection { service, responses, writes, has_fetched } = self;
-        let (RequestHeader { api_key, version, correlation_id, .. }, account) =
+        let (RequestHeader { api_key, version, correlation_id, client_id }, account) =
             (frame.header.clone(), &service.caller().account);
         let api = Api::with_key(api_key).ok_or_else(|| invalid(format!("the API {api_key} is not supported")))?;
         let versions = api.versions();
@@ -110,12 +110,19 @@ impl Connection {
             Api::DescribeConfigs => respond!(configs::describe),
             Api::AlterConfigs => respond!(configs::replace),
             Api::IncrementalAlterConfigs => respond!(configs::change),
-            Api::JoinGroup => respond!(|handler, request| no_groups::join(handler, request)),
-            Api::SyncGroup => respond!(|handler, request| no_groups::sync(handler, request)),
-            Api::Heartbeat => respond!(|handler, request| no_groups::heartbeat(handler, request)),
-            Api::LeaveGroup => respond!(|handler, request| no_groups::leave(handler, request)),
-            Api::OffsetCommit => respond!(|handler, request| no_groups::commit(handler, request)),
-            Api::OffsetFetch => respond!(|handler, request| no_groups::committed(handler, request)),
+            Api::JoinGroup => {
+                respond!(|handler, request| Box::pin(members::join(handler, request, client_id, frame.closed())).await)
+            }
+            Api::SyncGroup => {
+                respond!(|handler, request| Box::pin(members::sync(handler, request, frame.closed())).await)
+            }
+            Api::Heartbeat => respond!(members::heartbeat),
+            Api::LeaveGroup => respond!(members::leave),
+            Api::OffsetCommit => respond!(commits::commit),
+            Api::OffsetFetch => respond!(commits::fetch),
+            Api::ListGroups => respond!(groups::list),
+            Api::DescribeGroups => respond!(groups::describe),
+            Api::DeleteGroups => respond!(groups::delete),
         };
         responses.push(ready(response)).await;
         Ok(())

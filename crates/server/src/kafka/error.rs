@@ -2,8 +2,11 @@
 //! outcome gets a code that clients retry.
 
 use crate::call::Failed;
+use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
+use seedlog_log::Refusal;
+use seedlog_raft::ProduceError;
 use std::borrow::Cow;
 
 /// Why a request, or one part of it, failed.
@@ -18,6 +21,25 @@ impl KafkaError {
     /// An error in the client's request.
     pub fn new(code: ErrorCode, what: impl ToString) -> KafkaError {
         KafkaError { code, cause: ApiError::Malformed { what: what.to_string() } }
+    }
+
+    /// The error of a change of the group `name`.
+    pub fn of_group(service: &Service, error: ProduceError, name: &str) -> KafkaError {
+        match error {
+            ProduceError::Refused(Refusal::Group(refusal)) => {
+                KafkaError { code: seedlog_groups::code_of(refusal), cause: service.produce_error(error, name) }
+            }
+            error => KafkaError::from(service.produce_error(error, name)).of_coordinator(),
+        }
+    }
+
+    /// The same error for an API of groups. After these codes, a member keeps its partitions.
+    pub fn of_coordinator(self) -> KafkaError {
+        match self.code {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER => KafkaError { code: ErrorCode::NOT_COORDINATOR, ..self },
+            ErrorCode::NOT_COORDINATOR | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => self,
+            _ => self.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        }
     }
 
     /// The same error for an API that has `new` in place of the code `old`.

@@ -71,6 +71,13 @@ impl<'a> Frame<'a> {
         self.reader.readable().await;
     }
 
+    /// Returns when the client has closed the connection without a further request. This frame must be read whole.
+    pub async fn closed(&mut self) {
+        if self.reader.readable().await {
+            std::future::pending().await
+        }
+    }
+
     pub async fn skip(&mut self, mut length: usize) -> io::Result<()> {
         while length > 0 {
             length -= self.bytes(length.min(RESERVED_FROM_BYTES)).await?.len();

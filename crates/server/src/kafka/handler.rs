@@ -7,10 +7,10 @@ use super::error::KafkaError;
 use crate::call::{Call, Method};
 use crate::open::{Opened, Target};
 use crate::service::Service;
-use seedlog_api::{ApiError, check_topic_name};
+use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::Action;
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_raft::Topic;
+use seedlog_raft::{Group, Topic};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
 use std::future::{pending, poll_fn};
@@ -101,19 +101,33 @@ impl Handler {
 
     /// Opens a topic for `action`, or to describe it. Here the empty name does not mean `default`.
     pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
-        if self.parts.fetch_add(1, Relaxed) % PARTS_IN_A_ROW == PARTS_IN_A_ROW - 1 {
-            yield_now().await;
-        }
+        self.begin_part().await;
         check_topic_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, bad))?;
         let service = &self.service;
         if self.was_denied.load(Relaxed) && !action.map_or_else(|| service.may_see(name), |it| service.may(&[it], name))
         {
-            return Err(
-                ApiError::PermissionDenied { what: "the access control list does not allow this".into() }.into()
-            );
+            return Err(denied_again().into());
         }
         let opened = action.map_or_else(|| service.open_to_describe(name), |action| service.open(action, name));
         Ok(opened.inspect_err(|_| self.was_denied.store(true, Relaxed))?)
+    }
+
+    /// Opens a group for one of the `actions`.
+    pub async fn open_group<'a>(&'a self, actions: &[Action], name: &'a str) -> Result<Group<'a>, KafkaError> {
+        self.begin_part().await;
+        check_group_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_GROUP_ID, bad))?;
+        let is_denied = self.was_denied.load(Relaxed) && !self.service.may(actions, &seedlog_auth::group(name));
+        let opened = if is_denied { Err(denied_again()) } else { self.service.open_group(actions, name) };
+        opened.map_err(|cause| {
+            self.was_denied.store(true, Relaxed);
+            KafkaError { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, cause }
+        })
+    }
+
+    async fn begin_part(&self) {
+        if self.parts.fetch_add(1, Relaxed) % PARTS_IN_A_ROW == PARTS_IN_A_ROW - 1 {
+            yield_now().await;
+        }
     }
 
     /// The topic according to the leader.
@@ -132,4 +146,8 @@ impl Handler {
         }
         Ok(opened.partition_of(&self.topic(&opened).await?, number)?)
     }
+}
+
+fn denied_again() -> ApiError {
+    ApiError::PermissionDenied { what: "the access control list does not allow this".into() }
 }

@@ -2,14 +2,16 @@
 //! docs/internals/kafka.md has the reasons.
 
 mod brokers;
+mod commits;
 mod configs;
 mod connection;
 mod error;
 mod fetch;
 mod frame;
+mod groups;
 mod handler;
+mod members;
 mod metadata;
-mod no_groups;
 mod offsets;
 mod produce;
 mod responses;

@@ -2,7 +2,8 @@
 
 use super::*;
 use seedlog_client::kafka::messages::{
-    DeleteRecordsRequest, FetchPartition, FetchRequest, MetadataRequest, ProducePartition, ProduceRequest, TrimPoint,
+    DeleteRecordsRequest, FetchPartition, FetchRequest, JoinGroupRequest, MetadataRequest, OffsetFetchRequest,
+    ProducePartition, ProduceRequest, TrimPoint,
 };
 use seedlog_records::Batch;
 use tonic::Status;
@@ -11,8 +12,10 @@ use tonic::Status;
 pub async fn try_to(call: &str, topic: &str, at: &str) -> Result<(), Status> {
     let name = if topic.is_empty() { Place::DEFAULT.topic } else { topic };
     match request(call, name.to_owned(), at).await.map_err(|error| Status::unavailable(error.to_string()))? {
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED => Err(Status::permission_denied("")),
-        ErrorCode::NOT_LEADER_OR_FOLLOWER => Err(Status::unavailable("")),
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::GROUP_AUTHORIZATION_FAILED => {
+            Err(Status::permission_denied(""))
+        }
+        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => Err(Status::unavailable("")),
         _ => Ok(()),
     }
 }
@@ -34,6 +37,8 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             let topics = vec![ByTopic { name, partitions: vec![TrimPoint { partition: 0, offset: 1 }] }];
             connection.call(&DeleteRecordsRequest { topics, timeout_ms: 0 }).await?.topics[0].partitions[0].error
         }
+        "KafkaJoinGroup" => connection.call(&JoinGroupRequest { group: name, ..Default::default() }).await?.error,
+        "KafkaOffsetFetch" => connection.call(&OffsetFetchRequest { group: name, topics: None }).await?.error,
         "KafkaMetadata" => {
             connection.call(&MetadataRequest { topics: Some(vec![name]), ..Default::default() }).await?.topics[0].error
         }

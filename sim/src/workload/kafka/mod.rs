@@ -3,6 +3,8 @@
 
 #[cfg(madsim)]
 pub mod intruder;
+#[cfg(madsim)]
+pub mod member;
 pub mod producer;
 pub mod reader;
 

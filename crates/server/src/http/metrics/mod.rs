@@ -10,6 +10,7 @@ mod calls;
 mod connections;
 mod disk;
 mod format;
+mod groups;
 mod page;
 mod raft;
 mod repair;
@@ -40,6 +41,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     disk::add(&mut page, node).await;
     // These series can be many, so no scrape holds them while waiting for the disk.
     topics::add(&mut page, service);
+    groups::add(&mut page, service);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     if let Some(acl) = service.acl() {

@@ -96,6 +96,19 @@ impl Page {
         self.own.register(name, help, by(MetricType::Gauge, label, values));
     }
 
+    /// One gauge for each pair of values of two labels.
+    pub fn gauges_by_two(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: [&'static str; 2],
+        values: impl Iterator<Item = ([String; 2], u64)>,
+    ) {
+        let samples =
+            values.map(|(pair, value)| (labels.into_iter().zip(pair).collect(), Value::Count(value))).collect();
+        self.own.register(name, help, Samples { kind: MetricType::Gauge, samples });
+    }
+
     /// One gauge for each partition of `topic`. The `values` begin with partition 0.
     pub fn partition_gauges(&mut self, name: &str, help: &str, topic: &str, values: impl Iterator<Item = u64>) {
         let labels = |number: usize| vec![("topic", topic.to_owned()), ("partition", number.to_string())];

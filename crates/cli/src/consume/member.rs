@@ -1,0 +1,122 @@
+//! `seedlog consume --group`: a record counts as processed when stdout has taken it.
+
+use super::show::Shape;
+use super::{Consume, StartAt, Stop};
+use crate::failure::Failure;
+use crate::moment::Age;
+use crate::output::{self, Reader};
+use crate::signals::Signals;
+use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, Strategy, TailError};
+use seedlog_runtime::{blocking, clock, select};
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+
+const RECORDS_MAX: usize = 8192;
+/// A slow reader of stdout gets fewer records at a time, so that commits and rebalances do not wait long for it.
+const WRITE_TAKES_MAX: Duration = Duration::from_millis(100);
+/// After a signal, a write may take this long. Its records then count as not written.
+const LAST_WRITE_MAX: Duration = Duration::from_secs(1);
+
+pub fn strategy(given: &str) -> Result<Strategy, String> {
+    Strategy::named(given).ok_or_else(|| format!("expected {}", Strategy::ALL.map(Strategy::name).join(", ")))
+}
+
+pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape: &Shape) -> Result<(), Failure> {
+    let addr = &args.cluster.servers.shown();
+    let mut consumer = topic.consumer(group, options(args)?).await.map_err(|error| Failure::call(addr, error))?;
+    let mut signals = Signals::install()?;
+    let copied = copy(args, &mut consumer, &mut signals, stop, shape).await;
+    let closed = select! {
+        closed = consumer.close() => closed.map_err(|error| error.to_string()),
+        () = signals.next() => Err("a signal has ended the wait".to_owned()),
+    };
+    copied?;
+    closed.map_err(|why| Failure::new(format!("{addr}: the group will get the last records again: {why}")))
+}
+
+fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
+    let start = match args.from {
+        StartAt::Earliest => Start::Earliest,
+        StartAt::Latest => Start::Latest,
+        StartAt::Time(moment) => Start::Time(moment.since_1970_ms(clock::wall_ms())),
+        StartAt::Offset(_) | StartAt::Last(_) => {
+            return Err(Failure::usage(
+                "with --group, --from takes `earliest`, `latest` or a time; `seedlog group seek` moves a group to an offset",
+            ));
+        }
+    };
+    let mut options = ConsumerOptions { start, ..ConsumerOptions::default() };
+    if !args.strategy.is_empty() {
+        options.strategies.clone_from(&args.strategy);
+    }
+    options.session_timeout = args.session_timeout.map_or(options.session_timeout, |Age(ms)| Duration::from_millis(ms));
+    if options.session_timeout < Duration::from_secs(1) {
+        return Err(Failure::usage(format!("--session-timeout is {:?}, expected 1s or more", options.session_timeout)));
+    }
+    Ok(options)
+}
+
+async fn copy(
+    args: &Consume,
+    consumer: &mut Consumer,
+    signals: &mut Signals,
+    mut stop: Stop,
+    shape: &Shape,
+) -> Result<(), Failure> {
+    let (mut records_max, mut partitions) = (1, Vec::new());
+    while !stop.is_reached() && (args.follow || !consumer.is_at_end()) {
+        let polled = select! {
+            () = signals.next() => return Ok(()),
+            polled = consumer.poll(records_max) => polled,
+        };
+        let records = polled.or_else(|failed| skipped(failed, args))?;
+        let Some(first) = records.first() else {
+            let before = std::mem::replace(&mut partitions, consumer.partitions());
+            if args.follow && !partitions.is_empty() && partitions != before && io::stderr().is_terminal() {
+                eprintln!("seedlog: this member reads the partitions {partitions:?} of {:?}", args.topic);
+            }
+            continue;
+        };
+        let (admitted, rest) = records.split_at(records.iter().take_while(|record| stop.admits(record)).count());
+        rest.iter().take(1).for_each(|record| consumer.put_back(record));
+        let (began, mut is_signalled) = (clock::now(), false);
+        let written = select! {
+            written = write(admitted, shape) => written,
+            () = async {
+                signals.next().await;
+                is_signalled = true;
+                clock::sleep(LAST_WRITE_MAX).await;
+            } => Ok(Reader::Gone),
+        };
+        if written != Ok(Reader::There) {
+            consumer.put_back(first);
+        }
+        if written? == Reader::Gone || is_signalled {
+            return Ok(());
+        }
+        records_max = if clock::now() - began > WRITE_TAKES_MAX { records_max.div_ceil(2) } else { 2 * records_max };
+        records_max = records_max.min(RECORDS_MAX);
+    }
+    Ok(())
+}
+
+/// Writes on another thread, so that a full pipe does not keep the command from its signals.
+async fn write(records: &[Record], shape: &Shape) -> Result<Reader, Failure> {
+    let mut bytes = Vec::new();
+    output::written(records.iter().try_for_each(|record| shape.write(&mut bytes, record)))?;
+    blocking(move || output::bytes(&bytes)).await
+}
+
+/// A group cannot get deleted records back, so the command warns and goes on.
+fn skipped(TailError { partition, error }: TailError, args: &Consume) -> Result<Vec<Record>, Failure> {
+    match error {
+        Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) if asked < first => {
+            tracing::warn!(partition, "the log has deleted the offsets {asked}..{first} before the group read them");
+        }
+        Error::Server(ApiError::OffsetOutOfRange { asked, next, .. }) => {
+            tracing::warn!(partition, "the group's offset {asked} is past the end; it goes on at the end, {next}");
+        }
+        error => return Err(Failure::call(&args.cluster.servers.shown(), error)),
+    }
+    Ok(Vec::new())
+}

@@ -1,0 +1,156 @@
+//! `seedlog group seek` and `seedlog group delete`.
+
+use super::show;
+use crate::connect::{self, Connection, Found};
+use crate::consume::StartAt;
+use crate::failure::Failure;
+use crate::output::{self, Output, counted};
+use crate::table::table;
+use crate::topic::confirm;
+use clap::Args;
+use seedlog_client::{
+    ApiError, Client, CommitOffsetsRequest, Fetch, GroupPartition, PartitionOffset, Start, TopicOffsets,
+};
+use seedlog_runtime::clock;
+use serde_json::json;
+use std::process::ExitCode;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The command changes the committed offsets: all or none. Stop the members first. It prints the old offsets, so that
+you can go back. With --topic it also creates a group.
+
+A time means the first record that was appended at this time or later. The time is in RFC 3339
+(2026-11-24T10:00:00Z), in seconds since 1970 (@1764000000) or relative to now (-1h).
+
+Examples:
+  seedlog group seek workers --to start                   reads everything again
+  seedlog group seek workers --to -1h                     reads the last hour again
+  seedlog group seek workers --to 1042 -t orders -p 3     skips the records before 1042
+  seedlog group seek audit --to end -t orders             a new group, for new records only")]
+pub struct Seek {
+    /// The group
+    #[arg(value_parser = super::name)]
+    name: String,
+
+    /// Where the group goes on: `start`, `end`, an offset, `-N` for the last N records, or a time
+    #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
+    to: StartAt,
+
+    /// Only this topic [default: all for which the group has an offset]
+    #[arg(long, short, value_name = "NAME", value_parser = crate::topic::name)]
+    topic: Option<String>,
+
+    /// Only this partition [default: all]
+    #[arg(long, short, value_name = "N")]
+    partition: Option<u32>,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The records stay. A later member with this group's name begins a new group. The command asks; a script needs --yes.
+
+Examples:
+  seedlog group delete workers
+  seedlog group delete workers --yes")]
+pub struct Delete {
+    /// The group
+    #[arg(value_parser = super::name)]
+    name: String,
+
+    /// Do not ask
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn seek(args: Seek, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+    let failed = |error| Failure::call(&addr, error);
+    let names = match &args.topic {
+        Some(name) => vec![name.clone()],
+        None => client.describe_group(&args.name).await.map_err(failed)?.topics.into_iter().map(|it| it.name).collect(),
+    };
+    if names.is_empty() || (names.len() > 1 && (args.partition.is_some() || matches!(args.to, StartAt::Offset(_)))) {
+        let topics = counted(names.len() as u64, "topic");
+        return Err(Failure::usage(format!(
+            "the group {:?} has offsets of {topics}: choose one with --topic",
+            args.name
+        )));
+    }
+    let (mut request, mut moves) =
+        (CommitOffsetsRequest { group: args.name.clone(), ..Default::default() }, Vec::new());
+    let now_ms = clock::wall_ms();
+    for name in names {
+        let topic = client.topic(&name).committed(&args.name).await.map_err(failed)?;
+        let count = topic.partitions.len() as u32;
+        if let Some(partition) = args.partition.filter(|number| *number >= count) {
+            return Err(Failure::usage(ApiError::UnknownPartition { name, partition, partitions: count }));
+        }
+        let (client, mut partitions) = (client.topic(&name).topic_id(topic.id), Vec::new());
+        for old in topic.partitions.iter().filter(|it| args.partition.is_none_or(|number| number == it.partition)) {
+            let offset = offset_of(args.to, old, &client, now_ms).await.map_err(failed)?;
+            let (partition, kept) = (old.partition, old.first_offset..=old.next_offset);
+            if !kept.contains(&offset) {
+                let what = format!("partition {partition} of {name:?} has no offset {offset}, expected {kept:?}");
+                return Err(Failure::usage(format!("nothing was changed: {what}")));
+            }
+            partitions.push(PartitionOffset { partition, offset, metadata: String::new() });
+            moves.push((name.clone(), partition, old.offset, offset));
+        }
+        request.topics.push(TopicOffsets { topic: name, topic_id: Some(topic.id), partitions });
+    }
+    client.commit_offsets(request).await.map_err(failed)?;
+    let (json, rows): (Vec<_>, Vec<_>) = (moves.into_iter())
+        .map(|(topic, partition, old, offset)| {
+            let json = json!({ "topic": topic, "partition": partition, "old_offset": old, "offset": offset });
+            (json, [topic, partition.to_string(), old.map_or("-".to_owned(), |it| it.to_string()), offset.to_string()])
+        })
+        .unzip();
+    output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], &rows))
+}
+
+async fn offset_of(
+    to: StartAt,
+    of: &GroupPartition,
+    topic: &Client,
+    now_ms: u64,
+) -> Result<u64, seedlog_client::Error> {
+    Ok(match to {
+        StartAt::Earliest => of.first_offset,
+        StartAt::Latest => of.next_offset,
+        StartAt::Offset(offset) => offset,
+        StartAt::Last(count) => of.next_offset.saturating_sub(count).max(of.first_offset),
+        StartAt::Time(moment) => {
+            let start = Start::Time(moment.since_1970_ms(now_ms));
+            let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+            match topic.partition(of.partition).fetch(fetch).await {
+                Err(error) if error.out_of_range().is_some() => of.next_offset,
+                found => found?.first().map_or(of.next_offset, |record| record.offset.min(of.next_offset)),
+            }
+        }
+    })
+}
+
+pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+    let failed = |error| Failure::call(&addr, error);
+    let group = client.describe_group(&args.name).await.map_err(failed)?;
+    let offsets = show::partitions(&group).filter(|(_, it)| it.offset.is_some()).count();
+    let what = format!("the group {:?} and its {}", group.name, counted(offsets as u64, "committed offset"));
+    if !group.members.is_empty() {
+        let members = counted(group.members.len() as u64, "member");
+        return Err(Failure::new(format!("nothing was deleted: the group {:?} has {members}", group.name)));
+    }
+    if !args.yes {
+        confirm(&what)?;
+    }
+    client.delete_group(&args.name).await.map_err(failed)?;
+    output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
+}

@@ -1,0 +1,9 @@
+//! `seedlog group`: lists, describes, moves and deletes consumer groups.
+
+pub mod change;
+pub mod show;
+
+/// Reads the name of a group from the command line.
+pub fn name(given: &str) -> Result<String, String> {
+    seedlog_client::check_group_name(given).map(|()| given.to_owned()).map_err(|error| error.to_string())
+}

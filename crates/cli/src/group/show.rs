@@ -1,0 +1,133 @@
+//! `seedlog group list` and `seedlog group describe`.
+
+use crate::connect::{self, Connection, Found};
+use crate::failure::Failure;
+use crate::output::{self, Output, counted};
+use crate::table::table;
+use clap::Args;
+use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
+use serde_json::{Value, json};
+use std::process::ExitCode;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The list has the groups that you may use. LAG is the number of records from the committed offsets on.
+
+Examples:
+  seedlog group list
+  seedlog group list --output json | jq -r '.groups[] | select(.lag > 1000) | .name'")]
+pub struct List {
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+OFFSET is the committed offset: that of the next record to read. END is the offset that the next appended record gets.
+The generation counts the rebalances.
+
+Examples:
+  seedlog group describe workers
+  seedlog group describe workers --output json | jq .lag")]
+pub struct Describe {
+    /// The group
+    #[arg(value_parser = super::name)]
+    name: String,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+    let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
+    let row = |group: &Group| {
+        let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
+        let (members, lag) = (group.members.len().to_string(), lag(group).to_string());
+        [group.name.clone(), state(group).to_owned(), members, lag, topics.join(",")]
+    };
+    let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], &groups.iter().map(row).collect::<Vec<_>>());
+    output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), &rows)
+}
+
+pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failure> {
+    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+    let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
+    output::result(format, &as_json(&group), &as_text(&group))
+}
+
+fn as_text(group: &Group) -> String {
+    let facts = [
+        ("state", format!("{}, {}", state(group), counted(group.members.len() as u64, "member"))),
+        ("generation", group.generation.to_string()),
+        ("strategy", shown(&group.strategy)),
+        ("lag", counted(lag(group), "record")),
+    ];
+    let mut text: String = facts.iter().map(|(name, value)| format!("{name:10}  {value}\n")).collect();
+    if !group.members.is_empty() {
+        let row = |member: &GroupMember| {
+            let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
+            [shown(&member.id), shown(&member.host), shown(&member.instance_id), count.to_string()]
+        };
+        let rows: Vec<_> = group.members.iter().map(row).collect();
+        text += &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITIONS"], &rows));
+    }
+    let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
+    let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
+        let (partition, end) = (it.partition.to_string(), it.next_offset.to_string());
+        [topic.name.clone(), partition, number(it.offset), end, number(it.lag), shown(&it.member_id)]
+    };
+    let rows: Vec<_> = partitions(group).map(row).collect();
+    text += &format!("\n{}", table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], &rows));
+    let missed = partitions(group).map(|(_, it)| it.first_offset.saturating_sub(it.offset.unwrap_or(u64::MAX)));
+    match missed.fold(0, u64::saturating_add) {
+        0 => text,
+        missed => format!("{text}\nThe log has deleted {} that the group has not read.\n", counted(missed, "record")),
+    }
+}
+
+/// A client has chosen this text, so it may have control characters.
+fn shown(text: &str) -> String {
+    if text.is_empty() { "-".to_owned() } else { text.replace(char::is_control, "?") }
+}
+
+fn state(group: &Group) -> &'static str {
+    match group.members.len() {
+        0 => "empty",
+        _ if group.is_rebalancing => "rebalancing",
+        _ => "stable",
+    }
+}
+
+pub fn partitions(group: &Group) -> impl Iterator<Item = (&GroupTopic, &GroupPartition)> {
+    group.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+}
+
+fn lag(group: &Group) -> u64 {
+    partitions(group).filter_map(|(_, it)| it.lag).fold(0, u64::saturating_add)
+}
+
+/// The fields have the names of the HTTP API.
+pub fn as_json(group: &Group) -> Value {
+    let member = |GroupMember { id, instance_id, client_id, host }: &GroupMember| json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host });
+    let partition = |(topic, it): (&GroupTopic, &GroupPartition)| {
+        json!({
+            "topic": topic.name,
+            "partition": it.partition,
+            "offset": it.offset,
+            "first_offset": it.first_offset,
+            "next_offset": it.next_offset,
+            "lag": it.lag,
+            "member_id": it.member_id,
+        })
+    };
+    json!({
+        "name": group.name,
+        "generation": group.generation,
+        "is_rebalancing": group.is_rebalancing,
+        "strategy": group.strategy,
+        "lag": lag(group),
+        "members": group.members.iter().map(member).collect::<Vec<_>>(),
+        "partitions": partitions(group).map(partition).collect::<Vec<_>>(),
+    })
+}

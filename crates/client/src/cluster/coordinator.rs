@@ -1,0 +1,89 @@
+//! Sends the requests of a group's member in Kafka's protocol. Every server passes them to the leader.
+
+use super::Cluster;
+use super::tries::Tries;
+use crate::error::Error;
+use crate::kafka::{Connection, ErrorCode, Request, messages::ApiVersionsRequest};
+use seedlog_api::ApiError;
+use seedlog_runtime::clock;
+use std::time::Duration;
+use tonic::Code;
+
+pub(crate) struct Coordinator {
+    cluster: Cluster,
+    /// How long one server may take. Then the request goes to another one, early enough to keep the session.
+    try_max: Duration,
+    connected: Option<(String, Connection)>,
+}
+
+impl Coordinator {
+    pub fn new(cluster: Cluster, session_timeout: Duration) -> Coordinator {
+        Coordinator { try_max: cluster.options.try_max.min(session_timeout / 3), cluster, connected: None }
+    }
+
+    /// Returns the first response with a final code, and when its request was sent. `code` returns the code of a
+    /// response, and the reason if the response has one. A request that `waits` for other members has no time limit.
+    ///
+    /// # Errors
+    /// If no leader has answered within the call timeout.
+    pub async fn call<R: Request>(
+        &mut self,
+        request: &R,
+        waits: bool,
+        code: impl Fn(&R::Response) -> (ErrorCode, &str),
+    ) -> Result<(R::Response, clock::Instant), Error> {
+        let call_timeout = self.cluster.options.call_timeout;
+        let mut tries = Tries::new(call_timeout);
+        loop {
+            let error = match self.connection(tries.deadline).await {
+                Ok((address, mut connection)) => {
+                    let sent = clock::now();
+                    let error = match clock::timeout(self.try_max, connection.call(request)).await {
+                        Ok(Ok(response)) if !code(&response).0.is_retriable() => {
+                            self.cluster.resolver.answered(&address);
+                            self.connected = Some((address, connection));
+                            return Ok((response, sent));
+                        }
+                        Ok(Ok(response)) => Error::Server(match code(&response).1 {
+                            "" => ApiError::NoLeader,
+                            reason => ApiError::NotReady { what: reason.to_owned() },
+                        }),
+                        Ok(Err(_)) => Error::ConnectionBroken,
+                        // The next connection shows whether the server still runs.
+                        Err(_) if waits => {
+                            tries = Tries::new(call_timeout);
+                            self.cluster.resolver.ask_again();
+                            continue;
+                        }
+                        Err(elapsed) => Error::Deadline { after: elapsed.after },
+                    };
+                    self.cluster.resolver.failed(&address);
+                    error
+                }
+                Err(error) => error,
+            };
+            if !tries.again(&self.cluster.resolver).await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Takes the connection, so that a cancelled call leaves none with an unread response.
+    async fn connection(&mut self, deadline: clock::Instant) -> Result<(String, Connection), Error> {
+        if let Some(connected) = self.connected.take() {
+            return Ok(connected);
+        }
+        let picked = self.cluster.resolver.for_produce(deadline).await?;
+        let open = async {
+            let mut connection = Connection::open(&picked.client.options.dialer, &picked.address).await?;
+            connection.call(&ApiVersionsRequest {}).await.map(|_| connection)
+        };
+        let error = match clock::timeout(self.try_max, open).await {
+            Ok(Ok(connection)) => return Ok((picked.address, connection)),
+            Ok(Err(error)) => Error::Status { code: Code::Unavailable, message: error.to_string() },
+            Err(elapsed) => Error::Deadline { after: elapsed.after },
+        };
+        self.cluster.resolver.failed(&picked.address);
+        Err(error)
+    }
+}

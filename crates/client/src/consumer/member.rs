@@ -1,0 +1,210 @@
+//! The task of a consumer: it joins the group, sends heartbeats, and commits.
+//!
+//! The task gives up a partition in three steps: the consumer stops to deliver it at its next poll, the task commits
+//! what was processed, and then it joins. So the next owner starts exactly where this member has stopped.
+
+use super::options::Strategy;
+use super::progress::{Position, Shared, is_stale};
+use super::session::{Session, Setback};
+use crate::client::{Fetch, Start};
+use crate::error::Error;
+use seedlog_api::ApiError;
+use seedlog_api::v1::GroupPartition;
+use seedlog_runtime::{clock, select};
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+
+/// A member learns of a rebalance by a heartbeat, so heartbeats are more frequent than the session needs.
+const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How often the group's leader asks for the partitions of the topics.
+const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
+/// The pause after all tries of a call have failed.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// What the task tells the consumer.
+pub enum Change {
+    /// A generation has begun. For each new partition: from where to read, and where it ends now.
+    Assigned(Vec<(u32, Range<u64>)>),
+    /// The consumer answers when it has noted what was processed.
+    Revoke(Vec<u32>, oneshot::Sender<()>),
+}
+
+struct Member {
+    session: Session,
+    changes: mpsc::UnboundedSender<Change>,
+    troubles: mpsc::Sender<Error>,
+}
+
+/// Returns only after an error that does not pass.
+pub async fn run(session: Session, changes: mpsc::UnboundedSender<Change>, troubles: mpsc::Sender<Error>) -> Error {
+    let (shared, every) = (session.shared.clone(), session.options.commit_every);
+    let mut member = Member { session, changes, troubles: troubles.clone() };
+    let commits = async {
+        loop {
+            clock::sleep(every).await;
+            let (_, result) = shared.commit_once().await;
+            if !is_stale(&result) {
+                result.or_else(|error| passed(error, &troubles))?;
+            }
+        }
+    };
+    let Err(error): Result<Infallible, Error> = select! {
+        ended = member.run() => ended,
+        ended = commits => ended,
+    };
+    error
+}
+
+/// Tells the consumer of an error that may pass, unless it has not taken the last one.
+fn passed(error: Error, troubles: &mpsc::Sender<Error>) -> Result<(), Error> {
+    if !error.is_passing() {
+        return Err(error);
+    }
+    let _ = troubles.try_send(error);
+    Ok(())
+}
+
+impl Member {
+    async fn run(&mut self) -> Result<Infallible, Error> {
+        let is_cooperative = self.session.options.strategies == [Strategy::CooperativeSticky];
+        let shared = self.session.shared.clone();
+        loop {
+            let Err(mut setback) = self.generation().await;
+            let owned: Vec<u32> = shared.progress.borrow().partitions.keys().copied().collect();
+            if matches!(setback, Setback::Rebalance) && !is_cooperative && !shared.progress.borrow().is_joining {
+                setback = self.give_up(owned.clone()).await.err().unwrap_or(Setback::Rebalance);
+            }
+            match setback {
+                Setback::Rebalance => {}
+                Setback::Removed => {
+                    shared.session_end.send(None);
+                    shared.progress.send_modify(|progress| progress.is_joining = false);
+                    if !owned.is_empty() {
+                        let group = &shared.group;
+                        tracing::warn!(
+                            group,
+                            "the group went on without this member, from its last commit; it joins again"
+                        );
+                        // A consumer that no longer polls must not get partitions again.
+                        revoke(&self.changes, owned).await;
+                    }
+                    shared
+                        .progress
+                        .send_modify(|progress| (progress.member_id, progress.partitions) = Default::default());
+                }
+                Setback::Failed(error) => self.pause_after(error).await?,
+            }
+        }
+    }
+
+    async fn pause_after(&mut self, error: Error) -> Result<(), Error> {
+        passed(error, &self.troubles)?;
+        clock::sleep(PAUSE).await;
+        Ok(())
+    }
+
+    /// Joins, and stays in that generation as long as possible.
+    async fn generation(&mut self) -> Result<Infallible, Setback> {
+        let shared = self.session.shared.clone();
+        shared.progress.send_modify(|progress| progress.is_joining = true);
+        let (generation, assigned) = self.session.join().await?;
+        shared.progress.send_modify(|progress| (progress.generation, progress.is_joining) = (generation, false));
+        let owned: BTreeSet<u32> = shared.progress.borrow().partitions.keys().copied().collect();
+        let (added, moved): (Vec<u32>, Vec<u32>) =
+            (assigned.difference(&owned).copied().collect(), owned.difference(&assigned).copied().collect());
+        let start = self.session.options.start;
+        let starts = self.with_heartbeats(|| take(&shared, &added, start)).await?;
+        let _ = self.changes.send(Change::Assigned(starts));
+        if !moved.is_empty() {
+            self.give_up(moved).await?;
+            return Err(Setback::Rebalance);
+        }
+        let mut checked = clock::now();
+        loop {
+            let mut result = self.heartbeat_after_pause().await;
+            if result.is_ok() && clock::now() >= checked + CHECK_PARTITIONS_EVERY {
+                (result, checked) = (self.session.check_partitions().await, clock::now());
+            }
+            match result {
+                Err(Setback::Failed(error)) => passed(error, &self.troubles)?,
+                result => result?,
+            }
+        }
+    }
+
+    async fn heartbeat_after_pause(&mut self) -> Result<(), Setback> {
+        clock::sleep(HEARTBEAT_PAUSE_MAX.min(self.session.options.session_timeout / 6)).await;
+        self.session.heartbeat().await
+    }
+
+    async fn give_up(&mut self, partitions: Vec<u32>) -> Result<(), Setback> {
+        let (shared, changes) = (self.session.shared.clone(), self.changes.clone());
+        let revoked = || async {
+            revoke(&changes, partitions.clone()).await;
+            shared.commit_once().await.1
+        };
+        self.with_heartbeats(revoked).await?;
+        shared.progress.send_modify(|progress| progress.partitions.retain(|number, _| !partitions.contains(number)));
+        Ok(())
+    }
+
+    /// Repeats `work` until it succeeds, and keeps the session meanwhile.
+    async fn with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, Setback>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        loop {
+            let heartbeats = async { while !matches!(self.heartbeat_after_pause().await, Err(Setback::Removed)) {} };
+            let result = select! {
+                result = work() => result,
+                () = heartbeats => return Err(Setback::Removed),
+            };
+            match result {
+                Ok(done) => return Ok(done),
+                Err(Error::Server(ApiError::StaleMember { .. })) => return Err(Setback::Removed),
+                Err(error) => self.pause_after(error).await?,
+            }
+        }
+    }
+}
+
+/// Returns when the consumer no longer delivers these partitions.
+async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
+    let (done, revoked) = oneshot::channel();
+    // The task ends with the consumer.
+    let _ = changes.send(Change::Revoke(partitions, done));
+    let _ = revoked.await;
+}
+
+/// Finds where the new partitions start. A start that is no committed offset is committed before the first delivery, so
+/// that the next member does not choose a later one.
+async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, Range<u64>)>, Error> {
+    if added.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (mut starts, mut positions) = (Vec::new(), Vec::new());
+    let partitions = shared.cluster.committed(&shared.group).await?.partitions;
+    for found in partitions.into_iter().filter(|found| added.binary_search(&found.partition).is_ok()) {
+        let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = found;
+        let processed = match committed.map_or(start, Start::Offset) {
+            Start::Offset(offset) if committed.is_some() => offset,
+            Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
+            Start::Earliest => first_offset,
+            Start::Latest => next_offset,
+            start @ Start::Time(_) => {
+                let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+                match shared.cluster.partition(partition).fetch(fetch).await {
+                    Err(error) if error.out_of_range().is_some() => next_offset,
+                    found => found?.first().map_or(next_offset, |record| record.offset),
+                }
+            }
+        };
+        starts.push((partition, processed..next_offset));
+        positions.push((partition, Position { processed, committed }));
+    }
+    shared.progress.send_modify(|progress| progress.partitions.extend(positions));
+    shared.commit_once().await.1.map(|()| starts)
+}

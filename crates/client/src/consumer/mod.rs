@@ -1,0 +1,224 @@
+//! [`Consumer`]: a member of a consumer group. It joins in Kafka's protocol, so it can share a group with Kafka's
+//! clients. It reads and commits by gRPC.
+
+mod assign;
+mod member;
+mod options;
+mod progress;
+mod session;
+
+pub use options::{ConsumerOptions, Strategy};
+
+use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
+use crate::error::Error;
+use member::Change;
+use progress::Shared;
+use seedlog_api::v1::{GroupTopic, Record};
+use seedlog_runtime::{Task, clock, select, watch};
+use session::Session;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// Reads its share of the partitions of a topic, from where the group has stopped.
+///
+/// The group gets each record at least once. A record comes twice only if a member ends without [`Consumer::close`], or
+/// exceeds a timeout of its [`ConsumerOptions`]. A rebalance and a change of the cluster's leader repeat no record.
+///
+/// ```
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let dir = tempfile::tempdir()?;
+/// # let config = seedlog_agent::Config::new(dir.path().into(), ([127, 0, 0, 1], 0).into());
+/// # let node = seedlog_agent::Agent::start(config, std::sync::Arc::new(seedlog_runtime::disk::RealDisk)).await?;
+/// # let address = node.rpc_addr().to_string();
+/// use seedlog_client::{Cluster, ConsumerOptions, Record};
+///
+/// let orders = Cluster::connect([&address])?.topic("orders");
+/// for value in ["one", "two"] {
+///     orders.produce(Record { value: value.into(), ..Record::default() }).await?;
+///     let mut consumer = orders.consumer("workers", ConsumerOptions::default()).await?;
+///     let mut records = Vec::new();
+///     while !consumer.is_at_end() {
+///         records.extend(consumer.poll(100).await?);
+///     }
+///     consumer.close().await?;
+///     // The second consumer goes on after the first record.
+///     assert_eq!(records.iter().map(|record| &record.value).collect::<Vec<_>>(), [value]);
+/// }
+/// # node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+pub struct Consumer {
+    shared: Arc<Shared>,
+    session_timeout: Duration,
+    /// The error, after the task has ended.
+    task: Result<Task<Error>, Error>,
+    changes: mpsc::UnboundedReceiver<Change>,
+    /// The last error of the task that may pass.
+    troubles: mpsc::Receiver<Error>,
+    tail: TopicTail,
+    /// The partitions of this member, and where each ended when the member got it.
+    ends: BTreeMap<u32, u64>,
+    /// The member has its partitions, and knows of no rebalance that takes them.
+    is_assigned: bool,
+    /// The partition of the last poll, and the offset after its records.
+    delivered: Option<(u32, u64)>,
+}
+
+impl Consumer {
+    pub(crate) fn start(cluster: Cluster, group: &str, topic: &GroupTopic, options: ConsumerOptions) -> Consumer {
+        let (cluster, session_timeout) = (cluster.topic(&topic.name).topic_id(topic.id), options.session_timeout);
+        let shared = Arc::new(Shared {
+            cluster: cluster.clone(),
+            group: group.to_owned(),
+            progress: watch::channel(Default::default()).0,
+            session_end: watch::channel(None).0,
+            committing: Default::default(),
+        });
+        let (topic, coordinator) = (topic.name.clone(), Coordinator::new(cluster.clone(), session_timeout));
+        let session = Session { shared: shared.clone(), topic, options, coordinator, assigned_from: None };
+        let ((changed, changes), (troubled, troubles)) = (mpsc::unbounded_channel(), mpsc::channel(1));
+        let (task, tail) = (Ok(Task::spawn(member::run(session, changed, troubled))), TopicTail::selective(cluster));
+        let (ends, is_assigned, delivered) = Default::default();
+        Consumer { shared, session_timeout, task, changes, troubles, tail, ends, is_assigned, delivered }
+    }
+
+    /// Waits for up to `records_max` records of one partition. Returns no records if the partitions of this member have
+    /// changed. Dropping the future loses no record.
+    ///
+    /// **The records of the previous poll count as processed**, and the consumer will commit them.
+    ///
+    /// # Errors
+    /// [`Error::out_of_range`] if the partition does not have the next offset, mostly because retention has deleted it.
+    /// The next poll goes on at the nearest offset. After an error that [`Error::is_passing`], the caller may poll again.
+    pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
+        self.note_processed();
+        let failed = |error| TailError { partition: None, error };
+        let mut session_end = self.shared.session_end.subscribe();
+        loop {
+            let task = self.task.as_mut().map_err(|error| failed(error.clone()))?;
+            let has_session = session_end.borrow_and_update().is_some_and(|end| clock::now() < end);
+            let first = select! {
+                error = task => {
+                    self.task = Err(error);
+                    continue;
+                }
+                Some(change) = self.changes.recv() => {
+                    self.apply(change);
+                    return Ok(Vec::new());
+                }
+                Some(error) = self.troubles.recv() => return Err(failed(error)),
+                first = self.tail.next(), if has_session => first.inspect_err(|failed| self.skip(failed))?,
+                _ = session_end.changed(), if !has_session => continue,
+            };
+            // The process may have been paused during the wait.
+            if session_end.borrow().is_none_or(|end| clock::now() >= end) {
+                self.tail.seek(first.partition, first.offset);
+                continue;
+            }
+            let mut records = vec![first];
+            self.tail.add_received(&mut records, records_max);
+            self.delivered = records.last().map(|last| (last.partition, last.offset + 1));
+            return Ok(records);
+        }
+    }
+
+    /// Says that `record` and the later records of the last poll were not processed. The group gets them again.
+    pub fn put_back(&mut self, record: &Record) {
+        if self.delivered.is_some_and(|(partition, next)| partition == record.partition && record.offset < next) {
+            self.delivered = Some((record.partition, record.offset));
+            self.tail.seek(record.partition, record.offset);
+        }
+    }
+
+    /// The partitions of this member at the last poll.
+    pub fn partitions(&self) -> Vec<u32> {
+        self.ends.keys().copied().collect()
+    }
+
+    /// Whether the polls have returned all records that the member's partitions had when it got them.
+    pub fn is_at_end(&self) -> bool {
+        self.is_assigned && self.ends.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
+    }
+
+    /// Commits all polled records now. The consumer also does this by itself: see [`ConsumerOptions::commit_every`].
+    ///
+    /// # Errors
+    /// [`ApiError::StaleMember`](crate::ApiError::StaleMember) if the group has gone on without this member. Another
+    /// member then gets the records since the last commit, and the next poll joins again.
+    pub async fn commit(&mut self) -> Result<(), Error> {
+        self.note_processed();
+        if let Ok(task) = &mut self.task {
+            self.task = Err(select! {
+                committed = self.shared.commit() => return committed,
+                error = task => error,
+            });
+        }
+        // Without its task, the member gets no next generation to wait for.
+        self.shared.commit_once().await.1
+    }
+
+    /// Commits all polled records and leaves the group, which gives the partitions to other members at once. After a
+    /// drop without this call, the group waits for the session timeout.
+    ///
+    /// # Errors
+    /// As [`Consumer::commit`].
+    pub async fn close(mut self) -> Result<(), Error> {
+        let committed = self.commit().await;
+        let Consumer { shared, task, session_timeout, .. } = self;
+        drop(task);
+        let member_id = shared.progress.borrow().member_id.clone();
+        if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_passing) {
+            let mut coordinator = Coordinator::new(shared.cluster.clone(), session_timeout);
+            // If the request fails, the session ends by itself.
+            let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;
+        }
+        committed
+    }
+
+    fn note_processed(&mut self) {
+        let Some((partition, next)) = self.delivered.take() else { return };
+        self.shared.progress.send_if_modified(|progress| {
+            progress.partitions.entry(partition).and_modify(|position| position.processed = next);
+            false
+        });
+    }
+
+    fn apply(&mut self, change: Change) {
+        match change {
+            Change::Assigned(added) => {
+                for (partition, offsets) in added {
+                    self.tail.seek(partition, offsets.start);
+                    self.ends.insert(partition, offsets.end);
+                }
+                self.is_assigned = true;
+            }
+            Change::Revoke(partitions, done) => {
+                for partition in partitions {
+                    self.tail.forget(partition);
+                    self.ends.remove(&partition);
+                }
+                self.is_assigned = false;
+                let _ = done.send(());
+            }
+        }
+    }
+
+    /// Goes to the nearest offset that the partition has.
+    fn skip(&mut self, failed: &TailError) {
+        let (Some(partition), Some(kept)) = (failed.partition, failed.error.out_of_range()) else { return };
+        let nearest = self.tail.offset(partition).unwrap_or(0).min(kept.end).max(kept.start);
+        self.tail.seek(partition, nearest);
+        self.delivered = Some((partition, nearest));
+    }
+}
+
+impl fmt::Debug for Consumer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Consumer").field("group", &self.shared.group).field("tail", &self.tail).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,59 @@
+//! Options of a [`Consumer`](super::Consumer).
+
+use crate::client::Start;
+use std::time::Duration;
+
+/// Options of a [`Consumer`](super::Consumer).
+#[derive(Debug, Clone)]
+pub struct ConsumerOptions {
+    /// Where the consumer starts in a partition for which the group has no committed offset.
+    pub start: Start,
+    /// The strategies that the consumer accepts, the preferred one first. All members must have one in common.
+    pub strategies: Vec<Strategy>,
+    /// The group gives the partitions to other members if it has not heard of this one for so long: 1 s to 30 min. A
+    /// task sends the heartbeats, also between two polls.
+    pub session_timeout: Duration,
+    /// How long a rebalance waits for the next poll. Then the group goes on without this member.
+    pub rebalance_timeout: Duration,
+    /// How often the consumer commits what was processed.
+    pub commit_every: Duration,
+}
+
+impl Default for ConsumerOptions {
+    fn default() -> ConsumerOptions {
+        ConsumerOptions {
+            start: Start::Earliest,
+            strategies: vec![Strategy::Range, Strategy::RoundRobin],
+            session_timeout: Duration::from_secs(10),
+            rebalance_timeout: Duration::from_secs(60),
+            commit_every: Duration::from_secs(1),
+        }
+    }
+}
+
+/// How a group shares partitions. The names and the results are those of Kafka's clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Strategy {
+    /// Each member gets a range of the partitions of each topic.
+    Range,
+    /// The members get the partitions of all topics in turn.
+    RoundRobin,
+    /// Few partitions move. If this is its only strategy, a member reads the others during the rebalance.
+    CooperativeSticky,
+}
+
+impl Strategy {
+    pub const ALL: [Strategy; 3] = [Strategy::Range, Strategy::RoundRobin, Strategy::CooperativeSticky];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Strategy::Range => "range",
+            Strategy::RoundRobin => "roundrobin",
+            Strategy::CooperativeSticky => "cooperative-sticky",
+        }
+    }
+
+    pub fn named(name: &str) -> Option<Strategy> {
+        Strategy::ALL.into_iter().find(|strategy| strategy.name() == name)
+    }
+}

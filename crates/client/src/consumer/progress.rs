@@ -1,0 +1,94 @@
+//! What a consumer has processed and what the log knows of it. The consumer and its task share this.
+
+use crate::cluster::Cluster;
+use crate::error::Error;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset};
+use seedlog_runtime::clock::Instant;
+use seedlog_runtime::watch;
+use std::collections::BTreeMap;
+
+pub struct Shared {
+    /// Has the id of the topic.
+    pub cluster: Cluster,
+    pub group: String,
+    pub progress: watch::Sender<Progress>,
+    /// Until when the group certainly counts this member. Later, another member may have its partitions.
+    pub session_end: watch::Sender<Option<Instant>>,
+    /// An earlier commit must not overtake a later one.
+    pub committing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+pub struct Progress {
+    /// Empty until the group has given the member an id.
+    pub member_id: String,
+    /// The generation that assigned the partitions.
+    pub generation: i32,
+    pub partitions: BTreeMap<u32, Position>,
+    /// The member waits for the next generation.
+    pub is_joining: bool,
+}
+
+/// Each offset is that of the next record.
+pub struct Position {
+    pub processed: u64,
+    pub committed: Option<u64>,
+}
+
+impl Shared {
+    /// Commits what was processed. During a cooperative rebalance, the call may wait for the next generation.
+    ///
+    /// # Errors
+    /// [`ApiError::StaleMember`] if the group has gone on without this member.
+    pub async fn commit(&self) -> Result<(), Error> {
+        loop {
+            let (generation, result) = self.commit_once().await;
+            if !is_stale(&result) {
+                return result;
+            }
+            let mut progress = self.progress.subscribe();
+            let joined = progress.wait_for(|progress| !progress.is_joining).await;
+            if joined.is_ok_and(|progress| progress.generation == generation) {
+                return result;
+            }
+        }
+    }
+
+    /// Returns also the generation that the commit named.
+    pub async fn commit_once(&self) -> (i32, Result<(), Error>) {
+        let _turn = self.committing.lock().await;
+        let (member_id, generation, offsets) = {
+            let Progress { member_id, generation, partitions, .. } = &*self.progress.borrow();
+            let changed = partitions.iter().filter(|(_, it)| it.committed != Some(it.processed));
+            (member_id.clone(), *generation, changed.map(|(number, it)| (*number, it.processed)).collect::<Vec<_>>())
+        };
+        if offsets.is_empty() {
+            return (generation, Ok(()));
+        }
+        let offset = |&(partition, offset): &(u32, u64)| PartitionOffset { partition, offset, metadata: String::new() };
+        let request = CommitOffsetsRequest {
+            group: self.group.clone(),
+            topics: vec![self.cluster.target.offsets(offsets.iter().map(offset).collect())],
+            member_id,
+            generation: generation.cast_unsigned(),
+            mirror: false,
+        };
+        let result = self.cluster.commit_offsets(request).await.map_err(|error| match error {
+            Error::Unsettled { last } => *last,
+            error => error,
+        });
+        self.progress.send_if_modified(|progress| {
+            for (number, offset) in offsets.into_iter().filter(|_| result.is_ok() && progress.generation == generation)
+            {
+                progress.partitions.entry(number).and_modify(|position| position.committed = Some(offset));
+            }
+            false
+        });
+        (generation, result)
+    }
+}
+
+pub fn is_stale(result: &Result<(), Error>) -> bool {
+    matches!(result, Err(Error::Server(ApiError::StaleMember { .. })))
+}

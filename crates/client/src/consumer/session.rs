@@ -1,0 +1,162 @@
+//! The requests of one member: join, sync, heartbeat and leave. `member.rs` decides when to send them.
+
+use super::assign::{Counts, assign};
+use super::options::{ConsumerOptions, Strategy};
+use super::progress::Shared;
+use crate::cluster::Coordinator;
+use crate::error::Error;
+use seedlog_api::ApiError;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::consumer::{self, Assignment, Subscription};
+use seedlog_kafka::messages::{
+    ByTopic, GroupProtocol, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeavingMember,
+    MemberAssignment, MetadataRequest, SyncGroupRequest,
+};
+use seedlog_runtime::clock::Instant;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub struct Session {
+    pub shared: Arc<Shared>,
+    pub topic: String,
+    pub options: ConsumerOptions,
+    pub coordinator: Coordinator,
+    /// If this member leads the group: the topics of all members, and their partitions at the assignment.
+    pub assigned_from: Option<(BTreeSet<String>, Counts)>,
+}
+
+/// Why the member has no place in the current generation.
+pub enum Setback {
+    /// The group rebalances, and waits for this member.
+    Rebalance,
+    /// The group has gone on without this member.
+    Removed,
+    Failed(Error),
+}
+
+impl From<Error> for Setback {
+    fn from(error: Error) -> Setback {
+        Setback::Failed(error)
+    }
+}
+
+impl Session {
+    /// Returns the generation, and the member's partitions in it.
+    pub async fn join(&mut self) -> Result<(i32, BTreeSet<u32>), Setback> {
+        let joined = loop {
+            let request = self.join_request();
+            let (joined, _) = self.coordinator.call(&request, true, |it| (it.error, &it.protocol)).await?;
+            if joined.error != ErrorCode::MEMBER_ID_REQUIRED {
+                break joined;
+            }
+            self.shared.progress.send_modify(|progress| progress.member_id = joined.member_id);
+        };
+        self.judge(joined.error, &joined.protocol)?;
+        let request = SyncGroupRequest {
+            assignments: self.assignments(&joined).await?,
+            group: self.shared.group.clone(),
+            generation: joined.generation,
+            member_id: joined.member_id,
+            instance_id: None,
+        };
+        let (synced, sent) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
+        self.judge(synced.error, "")?;
+        self.renew(sent);
+        let assignment: Assignment = consumer::decode(&synced.assignment).unwrap_or_default();
+        let own = assignment.topics.into_iter().filter(|topic| topic.name == self.topic);
+        Ok((joined.generation, own.flat_map(|topic| topic.partitions).flat_map(u32::try_from).collect()))
+    }
+
+    fn join_request(&self) -> JoinGroupRequest {
+        let progress = self.shared.progress.borrow();
+        let partitions = progress.partitions.keys().map(|number| number.cast_signed()).collect();
+        let owned = Some(ByTopic { name: self.topic.clone(), partitions }).filter(|it| !it.partitions.is_empty());
+        let subscription = consumer::encode(&Subscription {
+            topics: vec![self.topic.clone()],
+            generation: if owned.is_some() { progress.generation } else { -1 },
+            owned: owned.into_iter().collect(),
+            ..Subscription::default()
+        });
+        let protocol = |it: &Strategy| GroupProtocol { name: it.name().to_owned(), subscription: subscription.clone() };
+        let ms = |time: Duration| time.as_millis().try_into().unwrap_or(i32::MAX);
+        JoinGroupRequest {
+            group: self.shared.group.clone(),
+            session_timeout_ms: ms(self.options.session_timeout),
+            rebalance_timeout_ms: ms(self.options.rebalance_timeout),
+            member_id: progress.member_id.clone(),
+            instance_id: None,
+            protocol_type: consumer::PROTOCOL_TYPE.to_owned(),
+            protocols: self.options.strategies.iter().map(protocol).collect(),
+        }
+    }
+
+    /// Only the group's leader gets the members.
+    async fn assignments(&mut self, joined: &JoinGroupResponse) -> Result<Vec<MemberAssignment>, Error> {
+        if joined.leader_id != joined.member_id {
+            self.assigned_from = None;
+        }
+        if joined.members.is_empty() {
+            return Ok(Vec::new());
+        }
+        let strategy = Strategy::named(&joined.protocol).ok_or(Error::BadAnswer { what: "an unknown strategy" })?;
+        let members: Vec<Subscription> =
+            joined.members.iter().map(|member| consumer::decode(&member.subscription).unwrap_or_default()).collect();
+        let topics: BTreeSet<String> = members.iter().flat_map(|member| member.topics.clone()).collect();
+        let counts = self.counts(&topics).await?;
+        let assigned = joined.members.iter().zip(assign(strategy, &members, &counts)).map(|(member, assignment)| {
+            MemberAssignment { member_id: member.member_id.clone(), assignment: consumer::encode(&assignment) }
+        });
+        self.assigned_from = Some((topics, counts));
+        Ok(assigned.collect())
+    }
+
+    async fn counts(&mut self, topics: &BTreeSet<String>) -> Result<Counts, Error> {
+        let topics = Some(topics.iter().cloned().collect());
+        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let (answer, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
+        Ok(answer.topics.into_iter().map(|topic| (topic.name, topic.partitions.len())).collect())
+    }
+
+    /// The group's leader asks for a rebalance if a topic has more partitions than it has assigned.
+    pub async fn check_partitions(&mut self) -> Result<(), Setback> {
+        let Some((topics, before)) = self.assigned_from.clone() else { return Ok(()) };
+        let now = self.counts(&topics).await?;
+        if now.iter().any(|(topic, count)| Some(count) > before.get(topic)) { Err(Setback::Rebalance) } else { Ok(()) }
+    }
+
+    pub async fn heartbeat(&mut self) -> Result<(), Setback> {
+        let (member_id, generation) = {
+            let progress = self.shared.progress.borrow();
+            (progress.member_id.clone(), progress.generation)
+        };
+        let request = HeartbeatRequest { group: self.shared.group.clone(), generation, member_id, instance_id: None };
+        let (response, sent) = self.coordinator.call(&request, false, |it| (it.error, "")).await?;
+        if matches!(response.error, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS) {
+            self.renew(sent);
+        }
+        self.judge(response.error, "")
+    }
+
+    fn renew(&self, sent: Instant) {
+        self.shared.session_end.send(Some(sent + self.options.session_timeout));
+    }
+
+    fn judge(&self, code: ErrorCode, reason: &str) -> Result<(), Setback> {
+        let what = || if reason.is_empty() { code.name().to_owned() } else { reason.to_owned() };
+        Err(match code {
+            ErrorCode::NONE => return Ok(()),
+            ErrorCode::REBALANCE_IN_PROGRESS => Setback::Rebalance,
+            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => Setback::Removed,
+            ErrorCode::GROUP_AUTHORIZATION_FAILED => Error::Server(ApiError::PermissionDenied { what: what() }).into(),
+            _ => Error::Server(ApiError::GroupRefused { name: self.shared.group.clone(), what: what() }).into(),
+        })
+    }
+}
+
+/// Ends the session of a member at once. If the group no longer has the member, nothing happens.
+pub async fn leave(coordinator: &mut Coordinator, group: &str, member_id: String) -> Result<(), Error> {
+    let members = vec![LeavingMember { member_id, instance_id: None }];
+    let request = LeaveGroupRequest { group: group.to_owned(), members, ..LeaveGroupRequest::default() };
+    coordinator.call(&request, false, |it| (it.error, "")).await.map(drop)
+}

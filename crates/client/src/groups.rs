@@ -1,0 +1,82 @@
+//! Calls that read and change consumer groups. [`Consumer`](crate::Consumer) is a member of one.
+
+use crate::client::{Client, Groups};
+use crate::error::Error;
+use crate::target::Target;
+use seedlog_api::v1::{
+    CommitOffsetsRequest, DeleteGroupRequest, DescribeGroupRequest, GetOffsetsRequest, Group, GroupTopic,
+    ListGroupsRequest, PartitionOffset, TopicOffsets,
+};
+
+impl Client {
+    /// Returns all partitions of the topic, with the committed offsets of `group`. The group need not exist.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn committed(&self, group: &str) -> Result<GroupTopic, Error> {
+        let Target { topic, topic_id, .. } = self.target.clone();
+        let request = GetOffsetsRequest { group: group.to_owned(), topic: Some(topic), topic_id };
+        let call = |mut groups: Groups, request| async move { groups.get_offsets(request).await };
+        self.for_groups(request, call).await?.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
+    }
+
+    /// Commits offsets of the topic for a reader that is no member: all or none. Each is the offset of the next record
+    /// to read. It is safe to repeat the call.
+    ///
+    /// # Errors
+    /// [`ApiError::GroupRefused`](crate::ApiError::GroupRefused) while the group has members, or if it exceeds a limit.
+    /// [`Error::out_of_range`] for an offset past the end of its partition.
+    pub async fn commit(&self, group: &str, offsets: Vec<PartitionOffset>) -> Result<(), Error> {
+        let topics = vec![self.target.offsets(offsets)];
+        self.commit_offsets(CommitOffsetsRequest { group: group.to_owned(), topics, ..Default::default() }).await
+    }
+
+    /// Like [`Client::commit`], with all fields of the request.
+    pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
+        let call = |mut groups: Groups, request| async move { groups.commit_offsets(request).await };
+        self.for_groups(request, call).await.map(|_| ())
+    }
+
+    /// Returns the groups that the caller may use, by name.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn list_groups(&self) -> Result<Vec<Group>, Error> {
+        let mut all: Vec<Group> = Vec::new();
+        loop {
+            let after = all.last().map(|last| last.name.clone()).unwrap_or_default();
+            let call = |mut groups: Groups, request| async move { groups.list_groups(request).await };
+            let page = self.for_groups(ListGroupsRequest { after }, call).await?;
+            let has_more = page.has_more && !page.groups.is_empty();
+            all.extend(page.groups);
+            if !has_more {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Returns the members of a group, their partitions, the committed offsets and the lag.
+    ///
+    /// # Errors
+    /// [`ApiError::UnknownGroup`](crate::ApiError::UnknownGroup) if the group does not exist.
+    pub async fn describe_group(&self, group: &str) -> Result<Group, Error> {
+        let call = |mut groups: Groups, request| async move { groups.describe_group(request).await };
+        let described = self.for_groups(DescribeGroupRequest { group: group.to_owned() }, call).await?;
+        described.group.ok_or(Error::BadAnswer { what: "no group" })
+    }
+
+    /// Deletes a group with its committed offsets.
+    ///
+    /// # Errors
+    /// [`ApiError::GroupRefused`](crate::ApiError::GroupRefused) while the group has members.
+    pub async fn delete_group(&self, group: &str) -> Result<(), Error> {
+        let call = |mut groups: Groups, request| async move { groups.delete_group(request).await };
+        self.for_groups(DeleteGroupRequest { group: group.to_owned() }, call).await.map(|_| ())
+    }
+}
+
+impl Target {
+    pub fn offsets(&self, partitions: Vec<PartitionOffset>) -> TopicOffsets {
+        TopicOffsets { topic: self.topic.clone(), topic_id: self.topic_id, partitions }
+    }
+}

@@ -1,0 +1,56 @@
+//! What goes into the coordinator, and what comes out. `R` is the caller's way to answer a request.
+
+use crate::message::{Request, Response};
+use seedlog_log::{BadGroup, GroupChange, Groups};
+use std::time::Duration;
+
+#[derive(Debug)]
+pub enum Event<R> {
+    Request(Request, R),
+    /// The end of an [`Action::Propose`].
+    Proposed {
+        group: String,
+        result: Proposed,
+    },
+    /// Time has passed. Sessions and rebalances end only at this event.
+    Tick,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proposed {
+    Applied,
+    Refused(BadGroup),
+    /// The log did not take the change, or its outcome is unknown.
+    Failed,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Action<R> {
+    Answer(R, Response),
+    /// The caller proposes the change, and reports its end. A group has one such change at a time.
+    Propose {
+        group: String,
+        change: GroupChange,
+    },
+    /// For the node's log: the group has lost a member that did not leave.
+    Removed {
+        group: String,
+        member: String,
+        reason: String,
+    },
+}
+
+/// What a group needs to handle one event.
+pub(crate) struct Context<'a, R> {
+    pub name: &'a str,
+    pub now: Duration,
+    pub log: &'a Groups,
+    pub actions: &'a mut Vec<Action<R>>,
+}
+
+impl<R> Context<'_, R> {
+    /// Does nothing if no request waits.
+    pub fn answer(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
+        self.actions.extend(waiting.map(|reply| Action::Answer(reply, response())));
+    }
+}

@@ -1,0 +1,129 @@
+//! [`Coordinator`]: the groups that have members, and the limit of their memory.
+
+use crate::action::{Action, Context, Event, Proposed};
+use crate::group::Group;
+use crate::message::{Request, Response, code_of};
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::HeartbeatResponse;
+use seedlog_log::{Generation, Groups};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Above this memory, only the members of stored generations may join, with about the size that the log has for them.
+const BYTES_MAX: usize = 16 << 20;
+
+/// `R` is the caller's way to answer a request.
+pub struct Coordinator<R> {
+    /// Each group with its memory after its last change.
+    groups: BTreeMap<String, (Group<R>, usize)>,
+    bytes: usize,
+}
+
+impl<R> Coordinator<R> {
+    /// `log` must include all generations of earlier leaders. The time begins at 0.
+    pub fn new(log: &Groups) -> Coordinator<R> {
+        let mut coordinator = Coordinator { groups: BTreeMap::new(), bytes: 0 };
+        for (name, stored) in log.iter() {
+            coordinator.put(name, Group::new(stored.generation.clone(), Duration::ZERO));
+        }
+        coordinator
+    }
+
+    /// Whether the coordinator needs no [`Event::Tick`].
+    pub fn is_idle(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    /// `now` never decreases. `log` is the applied state, which includes each change that [`Event::Proposed`] reports.
+    pub fn handle(&mut self, now: Duration, log: &Groups, event: Event<R>) -> Vec<Action<R>> {
+        let mut actions = Vec::new();
+        let names = match &event {
+            Event::Request(request, _) => vec![request.group().to_owned()],
+            Event::Proposed { group, .. } => vec![group.clone()],
+            Event::Tick => self.groups.keys().cloned().collect(),
+        };
+        let mut event = Some(event);
+        for name in &names {
+            let context = &mut Context { name, now, log, actions: &mut actions };
+            self.handle_for(event.take().unwrap_or(Event::Tick), context);
+        }
+        actions
+    }
+
+    fn handle_for(&mut self, event: Event<R>, context: &mut Context<'_, R>) {
+        let all_bytes = self.bytes;
+        let (mut group, bytes) = self.take(context);
+        match event {
+            // These two are frequent, and mostly change nothing.
+            Event::Request(Request::Heartbeat(request), reply) => {
+                let error = group.heartbeat(&request, context.now);
+                context.answer(Some(reply), || Response::Heartbeat(HeartbeatResponse { error, ..Default::default() }));
+                return self.put_with(context.name, group, bytes);
+            }
+            Event::Tick => {
+                if !group.expire(context) {
+                    return self.put_with(context.name, group, bytes);
+                }
+            }
+            Event::Request(Request::Join(request, client), reply) => {
+                let sent: usize = request.protocols.iter().map(|it| it.name.len() + it.subscription.len()).sum();
+                let is_stored = group.stored.member(&request.member_id).is_some_and(|it| sent <= 4 * it.bytes());
+                if all_bytes > BYTES_MAX && !is_stored {
+                    let reason = format!("the members of all groups take {all_bytes} bytes, the limit is {BYTES_MAX}");
+                    context.answer(Some(reply), || Response::join_error(ErrorCode::COORDINATOR_NOT_AVAILABLE, reason));
+                } else {
+                    group.join(request, client, reply, context);
+                }
+            }
+            Event::Request(Request::Sync(request), reply) => group.sync(request, reply, context),
+            Event::Request(Request::Leave(request), reply) => group.leave(request, reply, context),
+            Event::Proposed { result, .. } => {
+                group.is_proposing = false;
+                match result {
+                    Proposed::Applied => (group.stored, group.waits_since) = (stored(context), context.now),
+                    Proposed::Refused(refusal) if code_of(refusal) == ErrorCode::GROUP_MAX_SIZE_REACHED => {
+                        group.shrink(refusal, context);
+                    }
+                    Proposed::Refused(_) | Proposed::Failed => start_anew(&mut group, context),
+                }
+            }
+        }
+        group.advance(context);
+        self.put(context.name, group);
+    }
+
+    /// The log may have applied a change whose outcome was unknown. The group then starts from the log again.
+    fn take(&mut self, context: &mut Context<'_, R>) -> (Group<R>, usize) {
+        let stored = stored(context);
+        let (mut group, bytes) =
+            self.groups.remove(context.name).unwrap_or_else(|| (Group::new(stored.clone(), context.now), 0));
+        self.bytes -= bytes;
+        if !group.is_proposing && group.stored != stored {
+            start_anew(&mut group, context);
+        }
+        (group, bytes)
+    }
+
+    fn put(&mut self, name: &str, group: Group<R>) {
+        let bytes = name.len() + group.bytes();
+        self.put_with(name, group, bytes);
+    }
+
+    fn put_with(&mut self, name: &str, group: Group<R>, bytes: usize) {
+        if !group.is_idle() {
+            self.bytes += bytes;
+            self.groups.insert(name.to_owned(), (group, bytes));
+        }
+    }
+}
+
+fn stored<R>(context: &Context<'_, R>) -> Arc<Generation> {
+    context.log.get(context.name).map(|group| group.generation.clone()).unwrap_or_default()
+}
+
+/// Treats the group as a new leader does.
+fn start_anew<R>(group: &mut Group<R>, context: &mut Context<'_, R>) {
+    group.abandon(context);
+    *group = Group::new(stored(context), context.now);
+}

@@ -1,0 +1,154 @@
+//! One group in the memory of the coordinator, and the requests of its members except the join.
+
+use crate::action::{Action, Context};
+use crate::message::{Response, code_of};
+use crate::session::Session;
+use bytes::Bytes;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, LeftMember, SyncGroupRequest};
+use seedlog_log::{BadGroup, Generation, GroupChange};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) struct Group<R> {
+    /// The generation that the log has.
+    pub stored: Arc<Generation>,
+    pub protocol_type: String,
+    /// By member id.
+    pub sessions: BTreeMap<String, Session<R>>,
+    /// The ids that new members got with MEMBER_ID_REQUIRED, and until when they may join with them.
+    pub offered_ids: BTreeMap<String, Duration>,
+    /// Whether the group waits for all members to join.
+    pub is_rebalancing: bool,
+    /// When the wait for the joins began, or that for the assignments.
+    pub waits_since: Duration,
+    pub is_proposing: bool,
+    /// The last member gets its answer when the log has the empty generation. So its next command finds no member.
+    pub leaving: Vec<(R, LeaveGroupResponse)>,
+}
+
+impl<R> Group<R> {
+    /// Each member gets a full session.
+    pub fn new(stored: Arc<Generation>, now: Duration) -> Group<R> {
+        Group {
+            protocol_type: stored.protocol_type.clone(),
+            sessions: stored.members.iter().map(|member| (member.id.clone(), Session::of(member, now))).collect(),
+            stored,
+            offered_ids: BTreeMap::new(),
+            is_rebalancing: false,
+            waits_since: now,
+            is_proposing: false,
+            leaving: Vec::new(),
+        }
+    }
+
+    /// Whether the coordinator can forget the group.
+    pub fn is_idle(&self) -> bool {
+        self.sessions.is_empty() && self.offered_ids.is_empty() && self.stored.members.is_empty() && !self.is_proposing
+    }
+
+    /// The id of the static member with this instance id.
+    pub fn instance(&self, instance_id: Option<&str>) -> Option<&String> {
+        let instance_id = instance_id?;
+        let found = self.sessions.iter().find(|(_, it)| it.member.instance_id.as_deref() == Some(instance_id));
+        found.map(|(id, _)| id)
+    }
+
+    /// # Errors
+    /// If the group has no member with this id.
+    pub fn check_member(&self, id: &str, instance_id: Option<&str>) -> Result<(), BadGroup> {
+        if self.sessions.contains_key(id) {
+            return Ok(());
+        }
+        Err(if self.instance(instance_id).is_some() { BadGroup::FencedInstance } else { BadGroup::UnknownMember })
+    }
+
+    /// Renews the session of a member of the current generation.
+    ///
+    /// # Errors
+    /// If the member must join.
+    fn hear(&mut self, id: &str, instance_id: Option<&str>, generation: i32, now: Duration) -> Result<(), BadGroup> {
+        self.check_member(id, instance_id)?;
+        let (given, current) = (generation.cast_unsigned(), self.stored.number);
+        if given != current {
+            return Err(BadGroup::Generation { given, current });
+        }
+        let session = self.sessions.get_mut(id).ok_or(BadGroup::UnknownMember)?;
+        session.heard = now;
+        if self.is_rebalancing || session.joining.is_some() { Err(BadGroup::Rebalancing) } else { Ok(()) }
+    }
+
+    pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Duration) -> ErrorCode {
+        let heard = self.hear(&request.member_id, request.instance_id.as_deref(), request.generation, now);
+        heard.map_or_else(code_of, |()| ErrorCode::NONE)
+    }
+
+    /// The request waits until the log has the assignments.
+    pub fn sync(&mut self, request: SyncGroupRequest, reply: R, context: &mut Context<'_, R>) {
+        let SyncGroupRequest { generation, member_id, instance_id, assignments, .. } = request;
+        if let Err(refusal) = self.hear(&member_id, instance_id.as_deref(), generation, context.now) {
+            return context.answer(Some(reply), || Response::sync_error(code_of(refusal)));
+        }
+        let earlier = self.sessions.get_mut(&member_id).and_then(|session| session.syncing.replace(reply));
+        context.answer(earlier, || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+        if member_id != self.stored.leader || self.stored.is_assigned || self.is_proposing {
+            return;
+        }
+        let mut given: BTreeMap<String, Bytes> =
+            assignments.into_iter().map(|it| (it.member_id, it.assignment)).collect();
+        let assignments: Vec<Vec<u8>> =
+            self.stored.members.iter().map(|member| given.remove(&member.id).unwrap_or_default().into()).collect();
+        let bytes = self.stored.bytes() + assignments.iter().map(Vec::len).sum::<usize>();
+        match context.log.check_size(context.name, bytes) {
+            Ok(_) => self.propose(GroupChange::Assign { generation: self.stored.number, assignments }, context),
+            Err(refusal) => self.expel(&member_id, code_of(refusal), &refusal.to_string(), context),
+        }
+    }
+
+    pub fn leave(&mut self, request: LeaveGroupRequest, reply: R, context: &mut Context<'_, R>) {
+        let mut response = LeaveGroupResponse::default();
+        for member in request.members {
+            let instance_id = member.instance_id.as_deref();
+            let id = self.instance(instance_id).filter(|_| member.member_id.is_empty());
+            let id = id.unwrap_or(&member.member_id).clone();
+            let error = self.check_member(&id, instance_id).map_or_else(code_of, |()| ErrorCode::NONE);
+            self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
+            response.members.push(LeftMember { member, error });
+        }
+        if self.sessions.is_empty() && response.members.iter().any(|left| left.error == ErrorCode::NONE) {
+            return self.leaving.push((reply, response));
+        }
+        context.answer(Some(reply), || Response::Leave(response));
+    }
+
+    /// Ends a session. Its waiting requests get `error`.
+    pub fn remove(&mut self, id: &str, error: ErrorCode, reason: &str, context: &mut Context<'_, R>) {
+        let Some(session) = self.sessions.remove(id) else { return };
+        context.answer(session.joining, || Response::join_error(error, reason));
+        context.answer(session.syncing, || Response::sync_error(error));
+    }
+
+    /// As [`Group::remove`], with a line in the node's log.
+    pub fn expel(&mut self, id: &str, error: ErrorCode, reason: &str, context: &mut Context<'_, R>) {
+        self.remove(id, error, reason, context);
+        let (group, member) = (context.name.to_owned(), id.to_owned());
+        context.actions.push(Action::Removed { group, member, reason: reason.to_owned() });
+    }
+
+    pub fn propose(&mut self, change: GroupChange, context: &mut Context<'_, R>) {
+        self.is_proposing = true;
+        context.actions.push(Action::Propose { group: context.name.to_owned(), change });
+    }
+
+    /// Answers all waiting requests, so that the members send them again.
+    pub fn abandon(&mut self, context: &mut Context<'_, R>) {
+        let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+        while let Some(id) = self.sessions.keys().next().cloned() {
+            self.remove(&id, error, "the log does not take the change of the group now", context);
+        }
+        for (reply, _) in self.leaving.drain(..) {
+            context.answer(Some(reply), || Response::Leave(LeaveGroupResponse { error, ..Default::default() }));
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! JoinGroup: checks a member, and lets its request wait. `rebalance.rs` answers it.
+
+use crate::action::Context;
+use crate::group::Group;
+use crate::message::{Client, Response, code_of};
+use crate::session::Session;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{JoinGroupRequest, JoinGroupResponse};
+use seedlog_log::{BadGroup, GroupMember};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+const MEMBERS_MAX: usize = 1000;
+const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 1000..=1_800_000;
+const PROTOCOLS_MAX: usize = 8;
+/// For a protocol, its type, and an instance id.
+const NAME_BYTES_MAX: usize = 249;
+/// A new member must join with its id within this time.
+const OFFER_LASTS: Duration = Duration::from_secs(10);
+/// More than an offered id takes in memory.
+const OFFER_BYTES: usize = 256;
+
+impl<R> Group<R> {
+    pub fn join(&mut self, request: JoinGroupRequest, client: Client, reply: R, context: &mut Context<'_, R>) {
+        let protocol_type = request.protocol_type.clone();
+        let mut session = match self.admit(request, client, context) {
+            Ok(session) => session,
+            Err(refusal) => return context.answer(Some(reply), || refusal),
+        };
+        let id = session.member.id.clone();
+        if let Some(old) = self.instance(session.member.instance_id.as_deref()).filter(|old| **old != id).cloned() {
+            self.remove(&old, ErrorCode::FENCED_INSTANCE_ID, &BadGroup::FencedInstance.to_string(), context);
+        }
+        self.remove(&id, ErrorCode::REBALANCE_IN_PROGRESS, "the member has sent another join", context);
+        self.offered_ids.remove(&id);
+        self.protocol_type = protocol_type;
+        session.joining = Some(reply);
+        self.sessions.insert(id, session);
+    }
+
+    /// The new session of the member.
+    ///
+    /// # Errors
+    /// The response, if the request does not wait.
+    fn admit(
+        &mut self,
+        request: JoinGroupRequest,
+        client: Client,
+        context: &Context<'_, R>,
+    ) -> Result<Session<R>, Response> {
+        check(&request)?;
+        let refused = |refusal: BadGroup| Response::join_error(code_of(refusal), refusal);
+        let JoinGroupRequest { session_timeout_ms, rebalance_timeout_ms, member_id, instance_id, .. } = request;
+        let is_new = member_id.is_empty();
+        if !is_new && !self.offered_ids.contains_key(&member_id) {
+            self.check_member(&member_id, instance_id.as_deref()).map_err(refused)?;
+        }
+        let (protocols, subscriptions) = request.protocols.into_iter().map(|it| (it.name, it.subscription)).unzip();
+        let rebalance_timeout_ms = if rebalance_timeout_ms < 0 { session_timeout_ms } else { rebalance_timeout_ms };
+        let member = GroupMember {
+            id: if is_new { client.new_member_id } else { member_id },
+            instance_id,
+            client_id: client.id,
+            client_host: client.host,
+            session_timeout_ms: session_timeout_ms.cast_unsigned(),
+            rebalance_timeout_ms: rebalance_timeout_ms.cast_unsigned(),
+            protocols,
+            ..GroupMember::default()
+        };
+        let is_restarted = is_new && member.instance_id.is_some();
+        let session = Session { member, subscriptions, heard: context.now, joining: None, syncing: None, is_restarted };
+        self.check_protocols(&session.member, &request.protocol_type)?;
+        self.check_size(&session, context).map_err(refused)?;
+        // If the first response is lost, the group has no member that nobody knows.
+        if is_new && client.joins_twice && !is_restarted {
+            let member_id = session.member.id;
+            self.offered_ids.insert(member_id.clone(), context.now + OFFER_LASTS);
+            let error = ErrorCode::MEMBER_ID_REQUIRED;
+            return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }));
+        }
+        Ok(session)
+    }
+
+    /// The sessions that stay when `member` joins.
+    fn others<'a>(&'a self, member: &'a GroupMember) -> impl Iterator<Item = &'a Session<R>> {
+        let is_same = |other: &GroupMember| {
+            other.id == member.id || (other.instance_id.is_some() && other.instance_id == member.instance_id)
+        };
+        self.sessions.values().filter(move |other| !is_same(&other.member))
+    }
+
+    fn check_protocols(&self, member: &GroupMember, protocol_type: &str) -> Result<(), Response> {
+        let Some(other) = self.others(member).next() else { return Ok(()) };
+        let is_common = |protocol: &&String| self.others(member).all(|other| other.supports(protocol));
+        if protocol_type == self.protocol_type && member.protocols.iter().any(|protocol| is_common(&protocol)) {
+            return Ok(());
+        }
+        let common: Vec<_> = other.member.protocols.iter().filter(is_common).collect();
+        let (own, theirs) = (&member.protocols, &self.protocol_type);
+        let reason = format!(
+            "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}"
+        );
+        Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason))
+    }
+
+    /// A member that is too large must not start a rebalance.
+    fn check_size(&self, session: &Session<R>, context: &Context<'_, R>) -> Result<(), BadGroup> {
+        if self.others(&session.member).count() >= MEMBERS_MAX {
+            return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
+        }
+        let members: usize = self.others(&session.member).chain([session]).map(Session::stored_bytes).sum();
+        let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
+        context.log.check_size(context.name, members + assignments).map(drop)
+    }
+
+    /// About the memory of the group.
+    pub fn bytes(&self) -> usize {
+        let bytes = |it: &Session<R>| {
+            2 * size_of_val(it) + it.member.bytes() + it.subscriptions.iter().map(|own| own.len() + 64).sum::<usize>()
+        };
+        size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + self.offered_ids.len() * OFFER_BYTES
+    }
+}
+
+/// Checks what does not depend on the group.
+fn check(request: &JoinGroupRequest) -> Result<(), Response> {
+    let JoinGroupRequest { session_timeout_ms: ms, instance_id, protocol_type, protocols, .. } = request;
+    if !SESSION_TIMEOUT_MS.contains(ms) {
+        let reason = format!("the session timeout is {ms} ms, expected {SESSION_TIMEOUT_MS:?}");
+        return Err(Response::join_error(ErrorCode::INVALID_SESSION_TIMEOUT, reason));
+    }
+    if !(1..=PROTOCOLS_MAX).contains(&protocols.len()) {
+        let reason = format!("the member has {} strategies, expected 1 to {PROTOCOLS_MAX}", protocols.len());
+        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason));
+    }
+    let names = protocols.iter().map(|protocol| &protocol.name).chain([protocol_type]).chain(instance_id);
+    if let Some(bytes) = names.map(String::len).find(|bytes| !(1..=NAME_BYTES_MAX).contains(bytes)) {
+        let reason =
+            format!("a strategy, its type or the instance id has {bytes} bytes, expected 1 to {NAME_BYTES_MAX}");
+        return Err(Response::join_error(ErrorCode::INVALID_REQUEST, reason));
+    }
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! Compares the sessions of a group with the generation in the log, and takes the next step to make them equal.
+
+use crate::action::Context;
+use crate::group::Group;
+use crate::message::{Response, code_of};
+use crate::session::Session;
+use bytes::Bytes;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{JoinGroupResponse, JoinedMember, SyncGroupResponse};
+use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember};
+use std::time::Duration;
+
+impl<R> Group<R> {
+    /// Removes the members whose time is over. Returns whether the group needs [`Group::advance`].
+    pub fn expire(&mut self, context: &mut Context<'_, R>) -> bool {
+        let (now, offered) = (context.now, self.offered_ids.len());
+        self.offered_ids.retain(|_, until| now < *until);
+        let longest = self.sessions.values().map(|session| session.member.rebalance_timeout_ms).max();
+        let is_late =
+            !self.is_proposing && now >= self.waits_since + Duration::from_millis(longest.unwrap_or(0).into());
+        let reason = |session: &Session<R>| match () {
+            () if session.has_expired(now) => Some("the member sent no heartbeat within its session timeout"),
+            () if !is_late => None,
+            () if self.is_rebalancing => {
+                session.joining.is_none().then_some("the member did not join within the rebalance timeout")
+            }
+            () => (!self.stored.is_assigned && session.member.id == self.stored.leader)
+                .then_some("the group's leader sent no assignments within the rebalance timeout"),
+        };
+        let expired: Vec<_> = self.sessions.iter().filter_map(|(id, it)| Some((id.clone(), reason(it)?))).collect();
+        expired.iter().for_each(|(id, reason)| self.expel(id, ErrorCode::UNKNOWN_MEMBER_ID, reason, context));
+        !expired.is_empty() || self.offered_ids.len() < offered
+    }
+
+    /// Does nothing while a change of the group is under way.
+    pub fn advance(&mut self, context: &mut Context<'_, R>) {
+        if self.is_proposing {
+            return;
+        }
+        if !self.is_rebalancing && self.needs_rebalance() {
+            (self.is_rebalancing, self.waits_since) = (true, context.now);
+            for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
+                session.heard = context.now;
+                context.answer(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+            }
+        }
+        if self.is_rebalancing && self.sessions.values().all(|session| session.joining.is_some()) {
+            self.is_rebalancing = false;
+            if !self.sessions.is_empty() || !self.stored.members.is_empty() {
+                self.sessions.values_mut().for_each(|session| session.is_restarted = false);
+                return self.propose(GroupChange::BeginGeneration(self.next_generation()), context);
+            }
+        }
+        for (reply, response) in self.leaving.drain(..) {
+            context.answer(Some(reply), || Response::Leave(response));
+        }
+        if !self.is_rebalancing {
+            self.answer_from_the_log(context);
+        }
+    }
+
+    /// A rebalance starts when a member comes, goes or changes its subscription. A member can also ask for one: it joins
+    /// although it has its assignment, for example because its topic has more partitions.
+    fn needs_rebalance(&self) -> bool {
+        let stored = &self.stored;
+        let continues = |session: &Session<R>| {
+            let asks = stored.is_assigned && session.joining.is_some() && !session.is_restarted;
+            !asks && self.predecessor(session).is_some_and(|member| session.has_subscription_of(member, stored))
+        };
+        let has_other_type = !self.sessions.is_empty() && self.protocol_type != stored.protocol_type;
+        has_other_type || self.sessions.len() != stored.members.len() || !self.sessions.values().all(continues)
+    }
+
+    /// The member of the generation that this session stands for.
+    fn predecessor(&self, session: &Session<R>) -> Option<&GroupMember> {
+        // The assignments that are being computed name the old id.
+        let may_replace = session.is_restarted && self.stored.is_assigned;
+        let instance_id = session.member.instance_id.as_deref().filter(|_| may_replace);
+        self.stored.member(&session.member.id).or_else(|| self.stored.static_member(instance_id?))
+    }
+
+    /// The protocol is the one that most members prefer, of those that all support.
+    fn next_generation(&self) -> Generation {
+        let first = self.sessions.values().next().map_or(&[][..], |first| &first.member.protocols);
+        let common: Vec<_> = first.iter().filter(|name| self.sessions.values().all(|it| it.supports(name))).collect();
+        let votes = |name: &&&String| {
+            let prefers = |it: &&Session<R>| it.member.protocols.iter().find(|own| common.contains(own)) == Some(name);
+            self.sessions.values().filter(prefers).count()
+        };
+        let protocol = common.iter().rev().max_by_key(votes).map_or("", |name| name.as_str());
+        let leader = self.sessions.get_key_value(&self.stored.leader).or(self.sessions.first_key_value());
+        Generation {
+            number: self.stored.number.wrapping_add(1),
+            protocol_type: self.protocol_type.clone(),
+            protocol: protocol.to_owned(),
+            leader: leader.map(|(id, _)| id.clone()).unwrap_or_default(),
+            members: self.sessions.values().map(|session| session.stored(protocol)).collect(),
+            is_assigned: false,
+        }
+    }
+
+    /// Answers the waiting requests as far as the log has their answers. A restarted member first needs its new id there.
+    fn answer_from_the_log(&mut self, context: &mut Context<'_, R>) {
+        let stored = self.stored.clone();
+        for session in self.sessions.values_mut() {
+            let Some(member) = stored.member(&session.member.id) else { continue };
+            let syncing = session.syncing.take_if(|_| stored.is_assigned);
+            if session.joining.is_some() || syncing.is_some() {
+                session.heard = context.now;
+            }
+            context.answer(session.joining.take(), || Response::Join(joined(&stored, member)));
+            let assignment = || Bytes::copy_from_slice(&member.assignment);
+            context.answer(syncing, || {
+                Response::Sync(SyncGroupResponse { assignment: assignment(), ..Default::default() })
+            });
+        }
+        let restarted = self.sessions.values().find(|session| stored.member(&session.member.id).is_none());
+        if let Some((session, old)) = restarted.and_then(|session| Some((session, self.predecessor(session)?))) {
+            let (generation, old_id, member) = (stored.number, old.id.clone(), session.stored(&stored.protocol));
+            self.propose(GroupChange::ReplaceMember { generation, old_id, member }, context);
+        }
+    }
+
+    /// Another group has taken the space since the members were admitted. The member that has grown the most must go.
+    pub fn shrink(&mut self, refusal: BadGroup, context: &mut Context<'_, R>) {
+        let growth = |(id, session): &(&String, &Session<R>)| {
+            session.stored_bytes().saturating_sub(self.stored.member(id).map_or(0, GroupMember::bytes))
+        };
+        if let Some(id) = self.sessions.iter().max_by_key(growth).map(|(id, _)| id.clone()) {
+            self.expel(&id, code_of(refusal), &refusal.to_string(), context);
+        }
+    }
+}
+
+/// Only the leader of a generation without assignments gets the members. A restarted leader must not assign again.
+fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
+    let leads = generation.leader == member.id;
+    let members = generation.members.iter().filter(|_| leads && !generation.is_assigned).map(|member| JoinedMember {
+        member_id: member.id.clone(),
+        instance_id: member.instance_id.clone(),
+        subscription: Bytes::copy_from_slice(&member.subscription),
+    });
+    JoinGroupResponse {
+        generation: generation.number.cast_signed(),
+        protocol: generation.protocol.clone(),
+        leader_id: if leads && generation.is_assigned { "former-leader" } else { &generation.leader }.to_owned(),
+        member_id: member.id.clone(),
+        members: members.collect(),
+        ..JoinGroupResponse::default()
+    }
+}

@@ -1,0 +1,69 @@
+//! What the coordinator knows about a living member.
+
+use bytes::Bytes;
+use seedlog_kafka::consumer::{self, Subscription};
+use seedlog_log::{Generation, GroupMember};
+use std::time::Duration;
+
+pub(crate) struct Session<R> {
+    /// Without subscription and assignment.
+    pub member: GroupMember,
+    /// One for each protocol of the member.
+    pub subscriptions: Vec<Bytes>,
+    /// When the last request came or was answered.
+    pub heard: Duration,
+    /// The requests that wait.
+    pub joining: Option<R>,
+    pub syncing: Option<R>,
+    /// This static member has started again, and may keep its assignment.
+    pub is_restarted: bool,
+}
+
+impl<R> Session<R> {
+    /// The log has the subscription for only one protocol. The member sends all of them before its next generation.
+    pub fn of(stored: &GroupMember, now: Duration) -> Session<R> {
+        let subscriptions = vec![Bytes::copy_from_slice(&stored.subscription); stored.protocols.len()];
+        let member = GroupMember { subscription: Vec::new(), assignment: Vec::new(), ..stored.clone() };
+        Session { member, subscriptions, heard: now, joining: None, syncing: None, is_restarted: false }
+    }
+
+    /// A member cannot send heartbeats while its request waits.
+    pub fn has_expired(&self, now: Duration) -> bool {
+        let timeout = Duration::from_millis(self.member.session_timeout_ms.into());
+        self.joining.is_none() && self.syncing.is_none() && now >= self.heard + timeout
+    }
+
+    pub fn supports(&self, protocol: &str) -> bool {
+        self.member.protocols.iter().any(|own| own == protocol)
+    }
+
+    fn subscription(&self, protocol: &str) -> Option<&Bytes> {
+        self.subscriptions.get(self.member.protocols.iter().position(|own| own == protocol)?)
+    }
+
+    /// The member as the log stores it.
+    pub fn stored(&self, protocol: &str) -> GroupMember {
+        let subscription = self.subscription(protocol).map(|bytes| bytes.to_vec()).unwrap_or_default();
+        GroupMember { subscription, ..self.member.clone() }
+    }
+
+    /// Whether this member wants what `stored` wanted in the generation.
+    pub fn has_subscription_of(&self, stored: &GroupMember, generation: &Generation) -> bool {
+        let topics = |bytes: &[u8]| {
+            let mut topics = consumer::decode::<Subscription>(bytes)?.topics;
+            topics.sort();
+            Some(topics)
+        };
+        // After a restart, a reader owns no partitions, so the bytes differ.
+        let by_topics = self.is_restarted && generation.protocol_type == consumer::PROTOCOL_TYPE;
+        self.subscription(&generation.protocol).is_some_and(|own| {
+            *own == stored.subscription
+                || (by_topics && topics(own).is_some_and(|own| Some(own) == topics(&stored.subscription)))
+        })
+    }
+
+    /// The most bytes that the member needs in a generation without assignments.
+    pub fn stored_bytes(&self) -> usize {
+        self.member.bytes() + self.subscriptions.iter().map(Bytes::len).max().unwrap_or(0)
+    }
+}

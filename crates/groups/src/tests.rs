@@ -1,0 +1,226 @@
+use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::consumer::{self, Subscription};
+use seedlog_kafka::messages::*;
+use seedlog_log::{Command, Entry, EntryId, GroupChange, Kind, Outcome, Refusal, State};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const SESSION: Duration = Duration::from_secs(10);
+
+/// A coordinator and its log, with the group `g`. The reply of a request is the id of its member.
+struct Cluster {
+    coordinator: Coordinator<&'static str>,
+    log: State,
+    now: Duration,
+    proposed: Option<GroupChange>,
+    answers: BTreeMap<&'static str, Response>,
+}
+
+impl Cluster {
+    /// The members have their ids as their assignments, in generation `ids.len()`.
+    fn with(ids: &[&'static str], instance: Option<&str>) -> Cluster {
+        let log = State::default();
+        let coordinator = Coordinator::new(&log.groups);
+        let mut cluster = Cluster { coordinator, log, now: Duration::ZERO, proposed: None, answers: BTreeMap::new() };
+        for (count, id) in (1..).zip(ids) {
+            cluster.join(id, true, instance.filter(|_| count == 1), "t");
+            ids[..count - 1].iter().for_each(|id| cluster.join(id, false, instance.filter(|_| *id == ids[0]), "t"));
+            cluster.apply();
+            ids[..count].iter().for_each(|id| cluster.sync(id, count as i32, ids));
+            cluster.apply();
+        }
+        cluster.answers.clear();
+        cluster
+    }
+
+    fn handle(&mut self, event: Event<&'static str>) {
+        for action in self.coordinator.handle(self.now, &self.log.groups, event) {
+            match action {
+                Action::Answer(id, response) => {
+                    assert_eq!(Response::decode(&response.encode()).as_ref(), Some(&response));
+                    self.answers.insert(id, response);
+                }
+                Action::Propose { change, .. } => assert_eq!(self.proposed.replace(change), None),
+                Action::Removed { .. } => {}
+            }
+        }
+    }
+
+    fn send(&mut self, id: &'static str, request: Request) {
+        self.answers.remove(id);
+        self.handle(Event::Request(Request::decode(&request.encode()).unwrap(), id));
+    }
+
+    fn append(&mut self) -> Proposed {
+        let payload = Command::Group { name: "g".into(), change: self.proposed.take().unwrap() }.encode().into();
+        match self.log.apply(&Entry { id: EntryId::default(), kind: Kind::Command, time_ms: 0, payload }).unwrap() {
+            Outcome::Refused(Refusal::Group(refusal)) => Proposed::Refused(refusal),
+            _ => Proposed::Applied,
+        }
+    }
+
+    fn apply(&mut self) {
+        let result = self.append();
+        self.handle(Event::Proposed { group: "g".into(), result });
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.now += time;
+        self.handle(Event::Tick);
+    }
+
+    fn join_with(&mut self, id: &'static str, change: impl FnOnce(&mut JoinGroupRequest, &mut Client)) {
+        let mut request = JoinGroupRequest {
+            group: "g".into(),
+            session_timeout_ms: SESSION.as_millis() as i32,
+            rebalance_timeout_ms: 3 * SESSION.as_millis() as i32,
+            protocol_type: consumer::PROTOCOL_TYPE.into(),
+            protocols: vec![GroupProtocol { name: "range".into(), ..Default::default() }],
+            ..Default::default()
+        };
+        let mut client = Client { new_member_id: id.into(), ..Client::default() };
+        change(&mut request, &mut client);
+        self.send(id, Request::Join(request, client));
+    }
+
+    fn join(&mut self, id: &'static str, is_new: bool, instance: Option<&str>, topic: &str) {
+        let subscription = Subscription { topics: vec![topic.into()], user_data: id.into(), ..Default::default() };
+        self.join_with(id, |request, _| {
+            request.member_id = if is_new { "" } else { id }.into();
+            request.instance_id = instance.map(str::to_owned);
+            request.protocols[0].subscription = consumer::encode(&subscription);
+        });
+    }
+
+    fn sync(&mut self, id: &'static str, generation: i32, ids: &[&'static str]) {
+        let assignments = ids.iter().map(|id| MemberAssignment { member_id: (*id).into(), assignment: (*id).into() });
+        let (member_id, assignments) = (id.into(), assignments.collect());
+        let request = SyncGroupRequest { group: "g".into(), generation, member_id, instance_id: None, assignments };
+        self.send(id, Request::Sync(request));
+    }
+
+    fn heartbeat(&mut self, id: &'static str, generation: i32) -> ErrorCode {
+        let instance_id = Some(id[..1].into());
+        self.send(
+            id,
+            Request::Heartbeat(HeartbeatRequest { group: "g".into(), generation, member_id: id.into(), instance_id }),
+        );
+        self.answers[id].error()
+    }
+
+    /// The generation of the member's answer, and how many members it names.
+    fn joined(&self, id: &str) -> (i32, usize) {
+        let Response::Join(joined) = &self.answers[id] else { panic!("{:?}", self.answers) };
+        (joined.generation, joined.members.len())
+    }
+
+    fn assigned(&self, id: &str) -> &[u8] {
+        let Response::Sync(synced) = &self.answers[id] else { panic!("{:?}", self.answers) };
+        &synced.assignment
+    }
+}
+
+#[test]
+fn a_join_and_a_sync_are_answered_only_when_the_log_has_the_answer() {
+    let mut cluster = Cluster::with(&["a"], None);
+    cluster.join("b", true, None, "t");
+    assert_eq!(cluster.heartbeat("a", 1), ErrorCode::REBALANCE_IN_PROGRESS);
+    cluster.join("a", false, None, "t");
+    assert!(cluster.answers.is_empty());
+    cluster.apply();
+    assert_eq!([cluster.joined("a"), cluster.joined("b")], [(2, 2), (2, 0)]);
+    ["b", "a"].into_iter().for_each(|id| cluster.sync(id, 2, &["a", "b"]));
+    assert!(cluster.answers.is_empty());
+    cluster.apply();
+    assert_eq!([cluster.assigned("a"), cluster.assigned("b")], [b"a", b"b"]);
+    assert_eq!(cluster.heartbeat("a", 1), ErrorCode::ILLEGAL_GENERATION);
+}
+
+#[test]
+fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session() {
+    let mut cluster = Cluster::with(&["a", "b"], None);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups);
+    cluster.pass(SESSION * 9 / 10);
+    assert_eq!((cluster.heartbeat("a", 2), &cluster.proposed), (ErrorCode::NONE, &None));
+    cluster.pass(SESSION / 10);
+    let told = [cluster.heartbeat("a", 2), cluster.heartbeat("b", 2)];
+    assert_eq!(told, [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::UNKNOWN_MEMBER_ID]);
+    cluster.join("b", false, None, "t");
+    assert_eq!(cluster.answers["b"].error(), ErrorCode::UNKNOWN_MEMBER_ID);
+}
+
+#[test]
+fn members_that_only_send_heartbeats_do_not_block_a_rebalance() {
+    let mut cluster = Cluster::with(&["a"], None);
+    cluster.join("b", true, None, "t");
+    for (id, generation) in [("a", 1), ("b", 2)] {
+        for _ in 0..6 {
+            assert_ne!(cluster.heartbeat(id, generation), ErrorCode::UNKNOWN_MEMBER_ID);
+            cluster.pass(SESSION / 2);
+        }
+        assert_eq!(cluster.heartbeat(id, generation), ErrorCode::UNKNOWN_MEMBER_ID);
+        cluster.apply();
+    }
+    assert!(cluster.coordinator.is_idle());
+}
+
+#[test]
+fn a_static_member_keeps_its_assignment_over_a_restart_unless_its_topics_change() {
+    let mut cluster = Cluster::with(&["a1", "b"], Some("a"));
+    cluster.join("a2", true, Some("a"), "t");
+    cluster.apply();
+    assert_eq!(cluster.joined("a2"), (2, 0));
+    cluster.sync("a2", 2, &[]);
+    assert_eq!(cluster.assigned("a2"), b"a1");
+    assert_eq!(
+        [cluster.heartbeat("a1", 2), cluster.heartbeat("b", 2)],
+        [ErrorCode::FENCED_INSTANCE_ID, ErrorCode::NONE]
+    );
+    cluster.join("a3", true, Some("a"), "other");
+    assert_eq!(cluster.heartbeat("b", 2), ErrorCode::REBALANCE_IN_PROGRESS);
+}
+
+#[test]
+fn the_last_member_leaves_when_the_log_has_the_empty_generation() {
+    let mut cluster = Cluster::with(&["a"], None);
+    let members = vec![LeavingMember { member_id: "a".into(), instance_id: None }];
+    cluster.send("a", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
+    assert!(cluster.answers.is_empty());
+    cluster.apply();
+    assert!(cluster.answers["a"].error() == ErrorCode::NONE && cluster.coordinator.is_idle());
+}
+
+#[test]
+fn a_generation_that_is_applied_after_its_proposal_was_given_up_counts() {
+    let mut cluster = Cluster::with(&["a"], None);
+    cluster.join("b", true, None, "t");
+    cluster.join("a", false, None, "t");
+    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed });
+    assert_eq!(cluster.answers["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    cluster.append();
+    cluster.join("b", false, None, "t");
+    assert_eq!(cluster.joined("b"), (2, 0));
+}
+
+#[test]
+fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
+    type Change = fn(&mut JoinGroupRequest, &mut Client);
+    let cases: [(Change, _, _); 4] = [
+        (|it, _| it.session_timeout_ms = 999, ErrorCode::INVALID_SESSION_TIMEOUT, "999 ms, expected 1000"),
+        (|it, _| it.protocols[0].name = "x".into(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "[\"range\"]"),
+        (
+            |it, _| it.protocols[0].subscription = vec![0; 1 << 19].into(),
+            ErrorCode::GROUP_MAX_SIZE_REACHED,
+            "is 500000",
+        ),
+        (|_, client| client.joins_twice = true, ErrorCode::MEMBER_ID_REQUIRED, ""),
+    ];
+    for (change, code, reason) in cases {
+        let mut cluster = Cluster::with(&["a"], None);
+        cluster.join_with("b", change);
+        let Response::Join(refused) = &cluster.answers["b"] else { panic!() };
+        assert!(refused.error == code && refused.protocol.contains(reason), "{refused:?}");
+        assert_eq!(cluster.heartbeat("a", 1), ErrorCode::NONE);
+    }
+}

@@ -1,0 +1,38 @@
+//! The subscriptions and assignments of a group whose protocol type is `consumer`. Each begins with its version, and a
+//! later version only adds fields at the end.
+//!
+//! Source: `ConsumerProtocolSubscription.json` and `ConsumerProtocolAssignment.json` of Apache Kafka.
+
+use crate::messages::ByTopic;
+use crate::wire::{Decoder, Wire, messages};
+use bytes::Bytes;
+
+pub const PROTOCOL_TYPE: &str = "consumer";
+const VERSION: i16 = 2;
+
+messages! {
+    Subscription {
+        topics: Vec<String>,
+        user_data: Bytes,
+        /// The partitions that the member keeps during a cooperative rebalance, and the generation that assigned them.
+        owned: Vec<ByTopic<i32>> [1..],
+        generation: i32 [2..] = -1,
+    }
+
+    Assignment {
+        topics: Vec<ByTopic<i32>>,
+        user_data: Bytes,
+    }
+}
+
+pub fn encode(message: &impl Wire) -> Bytes {
+    let mut out = VERSION.to_be_bytes().to_vec();
+    message.encode(VERSION, &mut out);
+    out.into()
+}
+
+/// `None` if the bytes are no such message.
+pub fn decode<M: Wire>(bytes: &[u8]) -> Option<M> {
+    let (version, rest) = bytes.split_first_chunk()?;
+    M::decode(&mut Decoder::of_request(rest, i16::from_be_bytes(*version))).ok()
+}

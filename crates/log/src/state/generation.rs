@@ -1,0 +1,64 @@
+//! The members of a consumer group between two rebalances.
+
+use serde::{Deserialize, Serialize};
+
+/// More than the numbers and lengths of a member take in a checkpoint.
+const MEMBER_BYTES: usize = 32;
+
+/// The fold does not interpret subscriptions and assignments: those of Kafka Connect, for example, name no partitions.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Generation {
+    /// Counts from 1. It is 0 in a group that never had a member.
+    pub number: u32,
+    /// `consumer` for readers of topics.
+    pub protocol_type: String,
+    /// The strategy of the assignment, such as `range`.
+    pub protocol: String,
+    /// The id of the member that computes the assignment.
+    pub leader: String,
+    /// Sorted by id.
+    pub members: Vec<GroupMember>,
+    /// Whether the members have their assignments.
+    pub is_assigned: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct GroupMember {
+    pub id: String,
+    /// The name of a static member. Such a member keeps its assignment over a restart.
+    pub instance_id: Option<String>,
+    pub client_id: String,
+    pub client_host: String,
+    pub session_timeout_ms: u32,
+    pub rebalance_timeout_ms: u32,
+    /// The strategies that the member supports, its favourite first.
+    pub protocols: Vec<String>,
+    /// For the protocol of the generation.
+    pub subscription: Vec<u8>,
+    pub assignment: Vec<u8>,
+}
+
+impl Generation {
+    pub fn member(&self, id: &str) -> Option<&GroupMember> {
+        Some(&self.members[self.members.binary_search_by(|member| (*member.id).cmp(id)).ok()?])
+    }
+
+    pub fn static_member(&self, instance_id: &str) -> Option<&GroupMember> {
+        self.members.iter().find(|member| member.instance_id.as_deref() == Some(instance_id))
+    }
+
+    /// At least the size in a checkpoint.
+    pub fn bytes(&self) -> usize {
+        let members: usize = self.members.iter().map(GroupMember::bytes).sum();
+        members + self.protocol_type.len() + self.protocol.len() + self.leader.len()
+    }
+}
+
+impl GroupMember {
+    /// At least the size in a checkpoint.
+    pub fn bytes(&self) -> usize {
+        let names = [&self.id, &self.client_id, &self.client_host].into_iter().chain(&self.instance_id);
+        let names: usize = names.chain(&self.protocols).map(|name| name.len() + 2).sum();
+        MEMBER_BYTES + names + self.subscription.len() + self.assignment.len()
+    }
+}

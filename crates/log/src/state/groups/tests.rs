@@ -1,0 +1,103 @@
+use super::*;
+use crate::TopicChange;
+
+/// The groups, and the topics `default` (partition 0) and `copy` (partition 1), which is mirrored.
+struct Log(Groups, Topics);
+
+impl Log {
+    fn new() -> Log {
+        let mut topics = Topics::default();
+        topics.create("copy", TopicChange { mirror_of: Some("source".into()), ..TopicChange::default() }).unwrap();
+        Log(Groups::default(), topics)
+    }
+
+    fn change(&mut self, name: &str, change: GroupChange) -> Result<(), Refusal> {
+        self.0.change(name, change, &self.1, Now { time_ms: 0, counted_ms: 5 })
+    }
+
+    fn begin(&mut self, name: &str, number: u32, ids: &[&str], bytes: usize) -> Result<(), Refusal> {
+        let members = ids.iter().map(|id| GroupMember { subscription: vec![0; bytes], ..member(id) }).collect();
+        self.change(name, GroupChange::BeginGeneration(Generation { number, members, ..Generation::default() }))
+    }
+
+    fn assign(&mut self, generation: u32) -> Result<(), Refusal> {
+        self.change("g", GroupChange::Assign { generation, assignments: vec![vec![7]] })
+    }
+
+    fn commit(&mut self, name: &str, by: Committer, partition: u32, offset: u64) -> Result<(), Refusal> {
+        let offsets = [(partition, Some(Committed { offset, ..Committed::default() }))].into();
+        self.change(name, GroupChange::CommitOffsets { by, offsets })
+    }
+
+    fn offset(&self, partition: u32) -> Option<u64> {
+        Some(self.0.get("g")?.offsets.get(&partition)?.offset)
+    }
+}
+
+/// The first letter of the id names the instance.
+fn member(id: &str) -> GroupMember {
+    GroupMember { id: id.into(), instance_id: Some(id[..1].into()), ..GroupMember::default() }
+}
+
+fn by(generation: u32, id: &str) -> Committer {
+    Committer::Member { generation, id: id.into(), instance_id: member(id).instance_id }
+}
+
+#[test]
+fn only_a_current_member_of_an_assigned_generation_commits() {
+    let mut log = Log::new();
+    log.begin("g", 1, &["a1", "b1"], 0).unwrap();
+    assert_eq!(log.commit("g", by(1, "a1"), 0, 1), Err(BadGroup::Rebalancing.into()));
+    log.begin("g", 2, &["a1"], 0).unwrap();
+    assert_eq!(log.begin("g", 2, &["b1"], 0), Err(BadGroup::Generation { given: 1, current: 2 }.into()));
+    assert!(log.assign(1).is_err() && log.assign(2).is_ok() && log.assign(2).is_err());
+    log.change("g", GroupChange::ReplaceMember { generation: 2, old_id: "a1".into(), member: member("a2") }).unwrap();
+    assert_eq!(log.0.get("g").unwrap().generation.member("a2").unwrap().assignment, [7]);
+    for (committer, refusal) in [
+        (by(1, "a2"), BadGroup::Generation { given: 1, current: 2 }),
+        (by(2, "b1"), BadGroup::UnknownMember),
+        (by(2, "a1"), BadGroup::FencedInstance),
+        (Committer::NonMember, BadGroup::HasMembers { members: 1 }),
+    ] {
+        assert_eq!(log.commit("g", committer, 0, 1), Err(refusal.into()));
+    }
+    assert_eq!(log.change("g", GroupChange::Delete), Err(BadGroup::HasMembers { members: 1 }.into()));
+    assert_eq!((log.offset(0), log.commit("g", by(2, "a2"), 0, 9), log.offset(0)), (None, Ok(()), Some(9)));
+}
+
+#[test]
+fn a_mirror_moves_only_its_own_offsets_and_only_in_a_mirrored_topic() {
+    let mut log = Log::new();
+    assert_eq!(log.commit("g", Committer::Mirror, 0, 1), Err(Refusal::NotMirrored));
+    for (committer, offset, then) in
+        [(Committer::Mirror, 5, 5), (Committer::Mirror, 3, 3), (Committer::NonMember, 4, 4), (Committer::Mirror, 9, 4)]
+    {
+        log.commit("g", committer, 1, offset).unwrap();
+        assert_eq!(log.offset(1), Some(then));
+    }
+}
+
+#[test]
+fn when_other_groups_have_taken_all_space_a_group_still_rebalances_and_commits() {
+    let mut log = Log::new();
+    log.begin("g", 1, &["a"], 9_000).unwrap();
+    log.commit("h", Committer::NonMember, 0, 1).unwrap();
+    log.begin("g", 2, &[], 0).unwrap();
+    let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 1, &["a"], 1_000).err());
+    assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: 1_000_000, .. }))), "{refused:?}");
+    let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 2, &["a"], 3_000).err());
+    assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: BYTES_MAX, .. }))), "{refused:?}");
+    assert_eq!((log.begin("g", 3, &["a"], 9_000), log.commit("h", Committer::NonMember, 0, 1 << 60)), (Ok(()), Ok(())));
+    assert!(crate::state::codec::encode(&log.0).len() <= BYTES_MAX);
+}
+
+#[test]
+fn only_an_idle_group_without_members_expires_and_its_place_is_free_again() {
+    let mut log = Log::new();
+    log.begin("g", 1, &["a"], 0).unwrap();
+    let refused = (0..).find_map(|name: u32| log.commit(&name.to_string(), Committer::NonMember, 0, 1).err());
+    assert_eq!(refused, Some(BadGroup::TooManyGroups { max: GROUPS_MAX }.into()));
+    assert!(!log.0.has_expired(14, 10));
+    log.0.expire(15, 10);
+    assert_eq!((log.0.iter().len(), log.0.reserved_bytes), (1, log.0.get("g").unwrap().reserved_bytes));
+}

@@ -1,0 +1,125 @@
+//! Runs the coordinator of the consumer groups while this node leads and is ready. The crate `groups` has the rules.
+
+use crate::error::{ProduceError, ReadError};
+use crate::leader::Leading;
+use crate::node::Node;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
+use seedlog_log::{Command, GroupChange, Outcome, Refusal};
+use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::select;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+
+const TICK: Duration = Duration::from_millis(200);
+/// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
+/// count for the sessions.
+const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
+
+/// A dropped reply means that this node does not coordinate.
+pub(crate) type Reply = oneshot::Sender<Response>;
+
+/// The coordinator of one term.
+struct Running {
+    term: u64,
+    coordinator: Coordinator<Reply>,
+    proposals: FuturesUnordered<BoxFuture<'static, Event<Reply>>>,
+    /// The time of the coordinator, and when it was read.
+    now: Duration,
+    read_at: Instant,
+}
+
+impl Node {
+    /// # Errors
+    /// If this node does not lead, or stops to lead before the answer.
+    pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
+        let (reply, answer) = oneshot::channel();
+        // If the task has ended, the reply is dropped.
+        let _ = self.group.coordinator.send(Event::Request(request, reply));
+        let response = answer.await.map_err(|_| ReadError::NotLeader { leader: None })?;
+        if response.makes_the_member_join() {
+            // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
+            self.read_log_id_here().await?;
+        }
+        Ok(response)
+    }
+
+    /// The term, if this node leads and has applied all entries of earlier leaders.
+    fn coordinated_term(&self) -> Option<u64> {
+        let leads = self.leader_now() == Leading::ThisNode && self.monitor().is_ready();
+        self.progress().now().last.filter(|_| leads).map(|last| last.term)
+    }
+}
+
+/// The caller drops this future when the node stops.
+pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Event<Reply>>) {
+    let (mut running, mut tick_at) = (None::<Running>, clock::now());
+    loop {
+        let is_idle = running.as_ref().is_none_or(|running| running.coordinator.is_idle());
+        let tick = async {
+            node.progress().wait_for(|applied| applied.has_groups || !is_idle).await;
+            clock::sleep_until(tick_at).await;
+        };
+        let event = select! {
+            Some(proposed) = async { running.as_mut()?.proposals.next().await } => proposed,
+            () = tick => Event::Tick,
+            Some(request) = requests.recv() => request,
+        };
+        if matches!(event, Event::Tick) {
+            tick_at = clock::now() + TICK;
+        }
+        let term = node.coordinated_term();
+        if running.as_ref().map(|running| running.term) != term {
+            running = term.map(|term| Running::new(&node, term));
+            if matches!(event, Event::Proposed { .. }) {
+                continue;
+            }
+        }
+        if let Some(running) = &mut running {
+            running.handle(&node, event);
+        }
+    }
+}
+
+impl Running {
+    fn new(node: &Node, term: u64) -> Running {
+        let coordinator = Coordinator::new(&node.applied().state.groups);
+        Running { term, coordinator, proposals: FuturesUnordered::new(), now: Duration::ZERO, read_at: clock::now() }
+    }
+
+    fn handle(&mut self, node: &Node, event: Event<Reply>) {
+        let read_at = std::mem::replace(&mut self.read_at, clock::now());
+        self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
+        let actions = self.coordinator.handle(self.now, &node.applied().state.groups, event);
+        for action in actions {
+            match action {
+                // The member may be gone.
+                Action::Answer(reply, response) => drop(reply.send(response)),
+                Action::Propose { group, change } => self.proposals.push(propose(node.clone(), group, change).boxed()),
+                Action::Removed { group, member, reason } => {
+                    tracing::info!(group, member, "removed a member: {reason}")
+                }
+            }
+        }
+    }
+}
+
+async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply> {
+    if let GroupChange::BeginGeneration(next) = &change {
+        tracing::debug!(group, generation = next.number, members = next.members.len(), "a generation begins");
+    }
+    let payload = Command::Group { name: group.clone(), change }.encode().into();
+    let outcome: Result<_, ProduceError> =
+        async { node.propose_here(None, true, payload).await?.applied().await }.await;
+    let result = match outcome {
+        Ok((_, Outcome::Refused(Refusal::Group(refusal)))) => Proposed::Refused(refusal),
+        Ok(_) => Proposed::Applied,
+        Err(error) => {
+            tracing::debug!(group, %error, "cannot change the group; its members try again");
+            Proposed::Failed
+        }
+    };
+    Event::Proposed { group, result }
+}

@@ -1,0 +1,93 @@
+//! [`Group`]: a consumer group. Each node takes the requests of its members, and the leader answers them.
+
+use crate::error::{ProduceError, ReadError};
+use crate::leader::Leading;
+use crate::monitor::Monitor;
+use crate::node::Node;
+use crate::peer::status_reason;
+use seedlog_groups::{Request, Response};
+use seedlog_log::{Command, Committed, Committer, GroupChange, Groups, PartitionId, Refusal, Topics};
+use seedlog_runtime::{clock, select};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The group need not exist.
+pub struct Group<'a> {
+    node: &'a Node,
+    name: &'a str,
+}
+
+impl Node {
+    pub fn consumer_group<'a>(&'a self, name: &'a str) -> Group<'a> {
+        Group { node: self, name }
+    }
+
+    /// Returns when this node has learnt of another leader than `leading`, or knows none.
+    async fn leader_differs(&self, leading: &Leading) {
+        let mut seen = self.raft().server_metrics();
+        while self.leader_now() == *leading && seen.changed().await.is_ok() {}
+    }
+}
+
+impl Group<'_> {
+    /// Gives the request of a member to the coordinator. A join or a sync may wait for the other members.
+    ///
+    /// # Errors
+    /// If no leader answers. The member may send the request again.
+    pub async fn coordinate(&self, request: Request) -> Result<Response, ReadError> {
+        assert_eq!(request.group(), self.name, "the caller has opened another group");
+        let (node, mut tried) = (self.node, None);
+        let deadline = clock::now() + node.config().leader_wait_max;
+        loop {
+            let leading = node.next_leader(tried.as_ref(), deadline).await;
+            let answer = match &leading {
+                Leading::ThisNode => node.coordinate_here(request.clone()).await,
+                Leading::OtherNode(leader) => select! {
+                    answer = node.peers().coordinate(leader, &request) => {
+                        answer.map_err(|status| ReadError::NoQuorum { reason: status_reason(&status) })
+                    }
+                    () = node.leader_differs(&leading) => Err(ReadError::NotLeader { leader: None }),
+                },
+                Leading::Unknown => Err(ReadError::NotLeader { leader: None }),
+            };
+            match answer {
+                Err(_) if clock::now() < deadline && node.stop_reason().is_none() => tried = Some(leading),
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Commits all offsets or none. `None` removes an offset.
+    ///
+    /// # Errors
+    /// [`Refusal::Group`], [`Refusal::UnknownTopic`], and those of [`Partition::produce`](crate::Partition::produce).
+    pub async fn commit(
+        &self,
+        by: Committer,
+        offsets: BTreeMap<PartitionId, Option<Committed>>,
+    ) -> Result<(), ProduceError> {
+        self.change(GroupChange::CommitOffsets { by, offsets }).await
+    }
+
+    /// Deletes a group without members.
+    ///
+    /// # Errors
+    /// As [`Group::commit`].
+    pub async fn delete(&self) -> Result<(), ProduceError> {
+        self.change(GroupChange::Delete).await
+    }
+
+    async fn change(&self, change: GroupChange) -> Result<(), ProduceError> {
+        change.check().map_err(Refusal::Group)?;
+        self.node.submit_command(Command::Group { name: self.name.to_owned(), change }).await.map(drop)
+    }
+}
+
+impl Monitor {
+    /// The groups and the topics after the last applied entry. The next entry copies what a caller still holds, so drop
+    /// the result before any wait.
+    pub fn groups(&self) -> (Arc<Groups>, Arc<Topics>) {
+        let state = &self.node.applied().state;
+        (state.groups.clone(), state.topics.clone())
+    }
+}

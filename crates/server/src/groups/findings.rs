@@ -1,0 +1,50 @@
+//! What `seedlog doctor` finds about consumer groups. All nodes find the same.
+
+use super::{by_topic, committed};
+use crate::program::finding;
+use seedlog_api::v1::{Certainty, Finding};
+use seedlog_log::{Group, Groups, REBALANCES_KEPT, Topics};
+
+/// A group with [`REBALANCES_KEPT`] rebalances in this time is reported.
+const REBALANCES_MINUTES: u64 = 10;
+/// The most findings of one kind.
+const FINDINGS_MAX: usize = 10;
+
+/// `now_ms` counts from 1970.
+pub fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
+    let rebalancing = groups.iter().filter_map(|(name, group)| rebalancing(name, group, now_ms)).take(FINDINGS_MAX);
+    let trimmed = groups.iter().filter_map(|(name, group)| trimmed(name, group, topics)).take(FINDINGS_MAX);
+    // No group has the empty name, and a small group needs about this much.
+    let full = groups.check_size("", 2000).err().map(|limit| {
+        let advice = "delete unused groups: see `seedlog group list` and `seedlog group delete`, and group-retention";
+        finding("GROUP_LIMIT", Certainty::Certain, format!("the cluster takes no new group: {limit}"), advice)
+    });
+    rebalancing.chain(trimmed).chain(full).collect()
+}
+
+fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
+    let recent = group.rebalances_ms.iter().filter(|ms| now_ms.saturating_sub(**ms) < REBALANCES_MINUTES * 60_000);
+    (recent.count() >= REBALANCES_KEPT && !group.generation.members.is_empty()).then(|| {
+        let what = format!(
+            "the group {name:?} has had at least {REBALANCES_KEPT} rebalances in the last {REBALANCES_MINUTES} minutes"
+        );
+        let advice = "unless you have just restarted its members: look for a member that crashes, or that needs longer \
+                      than its session timeout or max.poll.interval.ms; the leader logs each member that it removes";
+        finding("GROUP_REBALANCES", Certainty::Likely, what, advice)
+    })
+}
+
+fn trimmed(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
+    let missed = |id| Some(topics.partition(id)?.first_offset.saturating_sub(group.offsets.get(&id)?.offset));
+    let partitions = group.offsets.keys().copied().filter(|id| missed(*id) > Some(0));
+    let records = partitions.clone().filter_map(missed).fold(0, u64::saturating_add);
+    let behind = by_topic(topics, partitions, |_| true, |state| committed(Some(group), state));
+    let first = behind.first()?;
+    let what = format!(
+        "{records} records were trimmed before the group {name:?} read them, for example in partition {} of {:?}",
+        first.partitions[0].partition, first.name
+    );
+    let advice = "give the group more members, or the topic a longer retention; only a backup has these records; \
+                  `seedlog group delete` removes a group that is no longer used";
+    Some(finding("GROUP_MISSED_RECORDS", Certainty::Certain, what, advice))
+}

@@ -1,0 +1,154 @@
+//! The calls of `log.v1.GroupService`. The members of a group join through `kafka/members.rs`.
+
+mod findings;
+mod shown;
+
+pub(crate) use findings::findings;
+#[cfg(feature = "http")]
+pub(crate) use shown::lag;
+pub(crate) use shown::{by_topic, committed};
+
+use crate::open::TO_DESCRIBE_A_GROUP;
+use crate::service::Service;
+use prost::Message as _;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    CommitOffsetsRequest, CommitOffsetsResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
+    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, ListGroupsRequest, ListGroupsResponse,
+    PartitionOffset, TopicOffsets,
+};
+use seedlog_auth::Action;
+use seedlog_log::{Committed, Committer, PartitionId, Refusal};
+use seedlog_raft::{ProduceError, Topic};
+use std::collections::BTreeMap;
+
+/// A list ends with the group that passes this size.
+const LIST_BYTES: usize = 1 << 20;
+
+impl Service {
+    /// # Errors
+    /// Any [`ApiError`]; docs/clients.md lists them.
+    pub async fn get_offsets(&self, request: GetOffsetsRequest) -> Result<GetOffsetsResponse, ApiError> {
+        self.open_group(&[Action::Consume], &request.group)?;
+        let named = match &request.topic {
+            Some(name) => Some(self.open(Action::Consume, name)?.confirmed(request.topic_id).await?),
+            None => self.confirm().await.map(|()| None)?,
+        };
+        let (groups, topics) = self.monitor().groups();
+        let group = groups.get(&request.group);
+        let partitions: Vec<PartitionId> = match named {
+            Some(topic) => {
+                let deleted = || ApiError::TopicDeleted { name: request.topic.unwrap_or_default() };
+                topics.get(topic.id()).ok_or_else(deleted)?.partitions.to_vec()
+            }
+            None => group.iter().flat_map(|group| group.offsets.keys()).copied().collect(),
+        };
+        let shown = by_topic(&topics, partitions, |name| self.may(&[Action::Consume], name), |it| committed(group, it));
+        Ok(GetOffsetsResponse { topics: shown })
+    }
+
+    /// # Errors
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the offsets may or may not be committed.
+    pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
+        let CommitOffsetsRequest { group: name, topics, member_id, generation, mirror } = request;
+        let group = self.open_group(&[Action::Consume], &name)?;
+        let by = match (member_id.len(), mirror) {
+            (0, false) => Committer::NonMember,
+            (0, true) => Committer::Mirror,
+            (1..=MEMBER_ID_BYTES_MAX, false) => Committer::Member { generation, id: member_id, instance_id: None },
+            _ => {
+                return Err(malformed(format!(
+                    "member_id is set with mirror, or has over {MEMBER_ID_BYTES_MAX} bytes"
+                )));
+            }
+        };
+        let (mut offsets, mut is_confirmed, mut names) = (BTreeMap::new(), false, Vec::new());
+        for TopicOffsets { topic: name, topic_id, partitions } in topics {
+            let opened = self.open(Action::Consume, &name)?;
+            // With the id, this node's own state shows that the offsets are valid.
+            let local = opened.local(topic_id).filter(|topic| {
+                is_confirmed || (topic_id.is_some() && partitions.iter().all(|it| check(&opened, topic, it).is_ok()))
+            });
+            let topic = match local {
+                Some(topic) => topic,
+                None => (opened.confirmed(topic_id).await?, is_confirmed = true).0,
+            };
+            for given in partitions {
+                let id = check(&opened, &topic, &given)?;
+                let committed = Committed { offset: given.offset, metadata: given.metadata.into(), is_copied: false };
+                if offsets.insert(id, Some(committed)).is_some() {
+                    return Err(malformed(format!(
+                        "partition {} of {:?} has two offsets",
+                        given.partition,
+                        opened.name()
+                    )));
+                }
+            }
+            names.push(opened.name().to_owned());
+        }
+        if offsets.is_empty() {
+            return Err(malformed("the commit has no offset".to_owned()));
+        }
+        group.commit(by, offsets).await.map(|()| CommitOffsetsResponse {}).map_err(|error| match error {
+            ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored) => {
+                self.produce_error(error, &format!("{:.500}", names.join(" or ")))
+            }
+            error => self.produce_error(error, &name),
+        })
+    }
+
+    /// # Errors
+    /// If the caller has no permission at all, or if there is no leader.
+    pub async fn list_groups(&self, request: ListGroupsRequest) -> Result<ListGroupsResponse, ApiError> {
+        self.confirm().await?;
+        let (groups, topics) = self.monitor().groups();
+        let (mut list, mut bytes) = (ListGroupsResponse::default(), 0);
+        for (name, group) in groups.iter().filter(|(name, _)| *name > &*request.after && self.may_see_group(name)) {
+            list.has_more = bytes > LIST_BYTES;
+            if list.has_more {
+                break;
+            }
+            let group = shown::group(name, group, &topics, |topic| self.may_see(topic));
+            bytes += group.encoded_len();
+            list.groups.push(group);
+        }
+        Ok(list)
+    }
+
+    /// # Errors
+    /// Any [`ApiError`]; [`ApiError::UnknownGroup`] if the group does not exist.
+    pub async fn describe_group(&self, request: DescribeGroupRequest) -> Result<DescribeGroupResponse, ApiError> {
+        let name = request.group;
+        self.open_group(&TO_DESCRIBE_A_GROUP, &name)?;
+        self.confirm().await?;
+        let (groups, topics) = self.monitor().groups();
+        let group = groups.get(&name).map(|group| shown::group(&name, group, &topics, |topic| self.may_see(topic)));
+        Ok(DescribeGroupResponse { group: Some(group.ok_or(ApiError::UnknownGroup { name })?) })
+    }
+
+    /// # Errors
+    /// As [`Service::describe_group`]; [`ApiError::GroupRefused`] while the group has members.
+    pub async fn delete_group(&self, request: DeleteGroupRequest) -> Result<DeleteGroupResponse, ApiError> {
+        let deleted = self.open_group(&[Action::Admin], &request.group)?.delete().await;
+        deleted.map_err(|error| self.produce_error(error, &request.group))?;
+        tracing::info!(group = request.group, "a client has deleted a group");
+        Ok(DeleteGroupResponse {})
+    }
+}
+
+/// No member has a longer id.
+const MEMBER_ID_BYTES_MAX: usize = 256;
+
+/// The id of the partition. An offset past its end is a mistake, and would make the group skip future records.
+fn check(opened: &crate::open::Opened<'_>, topic: &Topic, given: &PartitionOffset) -> Result<PartitionId, ApiError> {
+    let partition = opened.partition_of(topic, Some(given.partition))?.partition;
+    let (first, next) = partition.local_range().map_err(|_| opened.deleted())?;
+    if given.offset > next {
+        return Err(ApiError::OffsetOutOfRange { asked: given.offset, first, next });
+    }
+    Ok(partition.id())
+}
+
+fn malformed(what: String) -> ApiError {
+    ApiError::Malformed { what }
+}

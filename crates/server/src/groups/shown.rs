@@ -1,0 +1,78 @@
+//! A group as the API shows it: by the names of topics and the numbers of partitions, with the lag.
+
+use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
+use seedlog_kafka::consumer::{self, Assignment};
+use seedlog_log::{self as log, Generation, PartitionId, PartitionState, Topics};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub fn group(name: &str, group: &log::Group, topics: &Topics, may_see: impl Fn(&str) -> bool) -> Group {
+    let generation = &*group.generation;
+    let owners = owners(generation, topics);
+    let partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
+    let partition = |state: &PartitionState| GroupPartition {
+        member_id: owners.get(&state.id).copied().unwrap_or_default().to_owned(),
+        ..committed(Some(group), state)
+    };
+    let members = generation.members.iter().map(|member| GroupMember {
+        id: member.id.clone(),
+        instance_id: member.instance_id.clone().unwrap_or_default(),
+        client_id: member.client_id.clone(),
+        host: member.client_host.clone(),
+    });
+    Group {
+        name: name.to_owned(),
+        generation: generation.number,
+        is_rebalancing: !generation.is_assigned && !generation.members.is_empty(),
+        strategy: generation.protocol.clone(),
+        members: members.collect(),
+        topics: by_topic(topics, partitions, may_see, partition),
+    }
+}
+
+/// The member id for each assigned partition.
+fn owners<'a>(generation: &'a Generation, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
+    let mut owners = BTreeMap::new();
+    for member in generation.members.iter().filter(|_| generation.protocol_type == consumer::PROTOCOL_TYPE) {
+        for assigned in consumer::decode::<Assignment>(&member.assignment).unwrap_or_default().topics {
+            let Some(topic) = topics.find(&assigned.name).and_then(|id| topics.get(id)) else { continue };
+            let ids = assigned.partitions.iter().filter_map(|number| topic.partitions.get(*number as usize));
+            owners.extend(ids.map(|id| (*id, &*member.id)));
+        }
+    }
+    owners
+}
+
+/// Sorts ascending `partitions` into their topics, by name, and sets their numbers.
+pub fn by_topic(
+    topics: &Topics,
+    partitions: impl IntoIterator<Item = PartitionId>,
+    may_see: impl Fn(&str) -> bool,
+    shown: impl Fn(&PartitionState) -> GroupPartition,
+) -> Vec<GroupTopic> {
+    let mut by_name: BTreeMap<&str, GroupTopic> = BTreeMap::new();
+    for state in partitions.into_iter().filter_map(|id| topics.partition(id)) {
+        let Some(topic) = topics.get(state.topic).filter(|topic| may_see(&topic.name)) else { continue };
+        let new = || GroupTopic { name: topic.name.to_string(), id: state.topic, partitions: Vec::new() };
+        let partition = topic.partitions.partition_point(|id| *id < state.id) as u32;
+        by_name.entry(&topic.name).or_insert_with(new).partitions.push(GroupPartition { partition, ..shown(state) });
+    }
+    by_name.into_values().collect()
+}
+
+/// A partition with the group's offset, without its number and its member.
+pub fn committed(group: Option<&log::Group>, state: &PartitionState) -> GroupPartition {
+    let committed = group.and_then(|group| group.offsets.get(&state.id));
+    GroupPartition {
+        offset: committed.map(|it| it.offset),
+        metadata: committed.map(|it| it.metadata.to_string()).unwrap_or_default(),
+        is_copied: committed.is_some_and(|it| it.is_copied),
+        first_offset: state.first_offset,
+        next_offset: state.next_offset,
+        lag: committed.map(|it| lag(it.offset, state)),
+        ..GroupPartition::default()
+    }
+}
+
+pub fn lag(offset: u64, state: &PartitionState) -> u64 {
+    state.next_offset.saturating_sub(offset.max(state.first_offset))
+}

@@ -1,0 +1,107 @@
+//! OffsetCommit and OffsetFetch. The log checks member and generation, so a commit does not pass the coordinator.
+
+use super::error::KafkaError;
+use super::frame::ELEMENT_BYTES;
+use super::handler::Handler;
+use crate::groups::{by_topic, committed};
+use seedlog_auth::Action;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{
+    ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse,
+};
+use seedlog_log::{Committed, Committer};
+use std::collections::BTreeMap;
+
+/// The log takes the offsets of all permitted partitions together, or none.
+pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
+    let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
+    let group = handler.open_group(&[Action::Consume], &name).await;
+    let (mut offsets, mut response) = (BTreeMap::new(), OffsetCommitResponse::default());
+    for ByTopic { name, partitions: given } in topics {
+        let mut partitions = Vec::new();
+        for given in given {
+            let target = match &group {
+                // This node may still know a deleted topic of this name. The log then refuses the commit.
+                Ok(_) => handler.partition(Some(Action::Consume), &name, given.partition).await,
+                Err(refused) => Err(refused.clone()),
+            };
+            let metadata = given.metadata.unwrap_or_default().into();
+            let committed = given.offset.try_into().ok().map(|offset| Committed { offset, metadata, is_copied: false });
+            let inserted = target.map(|target| offsets.insert(target.partition.id(), committed));
+            let error = inserted.map_or_else(|error| handler.code(error.of_coordinator()), |_| ErrorCode::NONE);
+            partitions.push(CommitResult { partition: given.partition, error });
+        }
+        response.topics.push(ByTopic { name, partitions });
+    }
+    let by = match u32::try_from(generation) {
+        Err(_) if id.is_empty() => Committer::NonMember,
+        _ => Committer::Member { generation: generation.cast_unsigned(), id, instance_id },
+    };
+    if let Ok(group) = group
+        && !offsets.is_empty()
+        && let Err(error) = group.commit(by, offsets).await
+    {
+        let error = KafkaError::of_group(&handler.service, error, &name)
+            .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
+            .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
+            // The response has no message.
+            tracing::warn!("refused a commit: {}", error.cause);
+        }
+        let error = handler.code(error);
+        let proposed = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        proposed.filter(|result| result.error == ErrorCode::NONE).for_each(|result| result.error = error);
+    }
+    response
+}
+
+/// The leader confirms each request, so that a new owner of a partition sees the last commit of the old one.
+pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    let opened = async {
+        handler.open_group(&[Action::Consume], &request.group).await?;
+        handler.confirm().await
+    };
+    let error = opened.await.map_or_else(|error| handler.code(error.of_coordinator()), |()| ErrorCode::NONE);
+    let asked = match request.topics {
+        None if error == ErrorCode::NONE => all_partitions(handler, &request.group),
+        asked => asked.unwrap_or_default(),
+    };
+    let mut response = OffsetFetchResponse { error, ..OffsetFetchResponse::default() };
+    for ByTopic { name, partitions: numbers } in asked {
+        let mut partitions = Vec::new();
+        for partition in numbers {
+            let found = match error {
+                ErrorCode::NONE => offset(handler, &request.group, &name, partition).await,
+                error => CommittedOffset { error, ..CommittedOffset::default() },
+            };
+            handler.count(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
+            partitions.push(CommittedOffset { partition, metadata: Some(found.metadata.unwrap_or_default()), ..found });
+        }
+        response.topics.push(ByTopic { name, partitions });
+    }
+    response
+}
+
+/// The partitions with a committed offset that the caller may read.
+fn all_partitions(handler: &Handler, group: &str) -> Vec<ByTopic<i32>> {
+    let (groups, topics) = handler.service.monitor().groups();
+    let ids = groups.get(group).into_iter().flat_map(|group| group.offsets.keys().copied());
+    let found = by_topic(&topics, ids, |name| handler.service.may(&[Action::Consume], name), |it| committed(None, it));
+    let numbers = |topic: &seedlog_api::v1::GroupTopic| topic.partitions.iter().map(|it| it.partition as i32).collect();
+    found.into_iter().map(|topic| ByTopic { partitions: numbers(&topic), name: topic.name }).collect()
+}
+
+async fn offset(handler: &Handler, group: &str, topic: &str, number: i32) -> CommittedOffset {
+    let id = match handler.partition(Some(Action::Consume), topic, number).await {
+        Ok(target) => target.partition.id(),
+        // Kafka answers that nothing is committed.
+        Err(error) if error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => return CommittedOffset::default(),
+        Err(error) => return CommittedOffset { error: handler.code(error), ..CommittedOffset::default() },
+    };
+    let (groups, _) = handler.service.monitor().groups();
+    groups.get(group).and_then(|group| group.offsets.get(&id)).map_or_else(CommittedOffset::default, |committed| {
+        let (offset, metadata) = (committed.offset.cast_signed(), Some(committed.metadata.to_string()));
+        CommittedOffset { offset, metadata, ..CommittedOffset::default() }
+    })
+}

@@ -1,0 +1,118 @@
+//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This node checks the permission, and the leader answers.
+
+use super::error::KafkaError;
+use super::handler::Handler;
+use rand::RngExt as _;
+use seedlog_api::ApiError;
+use seedlog_auth::Action;
+use seedlog_groups::{Client, Request, Response, code_of};
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    LeavingMember, SyncGroupRequest, SyncGroupResponse,
+};
+use seedlog_log::{BadGroup, GROUP_BYTES_MAX};
+use seedlog_runtime::select;
+use std::future::pending;
+
+/// From this version on, a client joins again with the id that it gets.
+const MEMBER_ID_REQUIRED_FROM_VERSION: i16 = 4;
+/// From this version on, a LeaveGroup request has a list of members.
+const MEMBERS_FROM_VERSION: i16 = 3;
+const CLIENT_ID_BYTES_MAX: usize = 64;
+
+/// `closed` returns when the client is gone.
+pub async fn join(
+    handler: &mut Handler,
+    request: JoinGroupRequest,
+    client_id: Option<String>,
+    closed: impl Future<Output = ()>,
+) -> JoinGroupResponse {
+    let mut id = client_id.unwrap_or_default().replace(char::is_control, "");
+    id.truncate(id.floor_char_boundary(CLIENT_ID_BYTES_MAX));
+    let client = Client {
+        new_member_id: format!("{id}-{:016x}", seedlog_runtime::rng("member id").random::<u64>()),
+        host: handler.service.caller().address.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default(),
+        joins_twice: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
+        id,
+    };
+    let (group, member_id) = (request.group.clone(), request.member_id.clone());
+    let response = match coordinate(handler, Request::Join(request, client), closed).await {
+        Ok(Response::Join(response)) => response,
+        other => {
+            let error = failure(other);
+            JoinGroupResponse { protocol: error.cause.to_string(), error: handler.code(error), ..Default::default() }
+        }
+    };
+    match response.error {
+        ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED => return response,
+        // Kafka's clients show only the code.
+        ErrorCode::GROUP_MAX_SIZE_REACHED
+        | ErrorCode::INCONSISTENT_GROUP_PROTOCOL
+        | ErrorCode::INVALID_SESSION_TIMEOUT => {
+            tracing::warn!(group, "refused a member: {}", response.protocol);
+        }
+        _ => {}
+    }
+    JoinGroupResponse { member_id, ..response }
+}
+
+pub async fn sync(
+    handler: &mut Handler,
+    request: SyncGroupRequest,
+    closed: impl Future<Output = ()>,
+) -> SyncGroupResponse {
+    match coordinate(handler, Request::Sync(request), closed).await {
+        Ok(Response::Sync(response)) => response,
+        other => SyncGroupResponse { error: handler.code(failure(other)), ..Default::default() },
+    }
+}
+
+pub async fn heartbeat(handler: &mut Handler, request: HeartbeatRequest) -> HeartbeatResponse {
+    match coordinate(handler, Request::Heartbeat(request), pending()).await {
+        Ok(Response::Heartbeat(response)) => response,
+        other => HeartbeatResponse { error: handler.code(failure(other)), ..Default::default() },
+    }
+}
+
+pub async fn leave(handler: &mut Handler, mut request: LeaveGroupRequest) -> LeaveGroupResponse {
+    let is_single = handler.version < MEMBERS_FROM_VERSION;
+    if is_single {
+        request.members = vec![LeavingMember { member_id: std::mem::take(&mut request.member_id), instance_id: None }];
+    }
+    match coordinate(handler, Request::Leave(request), pending()).await {
+        Ok(Response::Leave(response)) => match &response.members[..] {
+            [only] if is_single => LeaveGroupResponse { error: only.error, ..Default::default() },
+            _ => response,
+        },
+        other => LeaveGroupResponse { error: handler.code(failure(other)), ..Default::default() },
+    }
+}
+
+fn failure(answer: Result<Response, KafkaError>) -> KafkaError {
+    answer.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).of_coordinator()
+}
+
+async fn coordinate(
+    handler: &mut Handler,
+    request: Request,
+    closed: impl Future<Output = ()>,
+) -> Result<Response, KafkaError> {
+    let (name, bytes) = (request.group().to_owned(), request.encode().len());
+    if request.waits() {
+        handler.call.waits();
+    }
+    // The leader has a copy.
+    handler.count(bytes).await;
+    let (group, service) = (handler.open_group(&[Action::Consume], &name).await?, &handler.service);
+    if bytes > GROUP_BYTES_MAX {
+        let refusal = BadGroup::TooLarge { bytes, max: GROUP_BYTES_MAX };
+        return Err(KafkaError::new(code_of(refusal), refusal));
+    }
+    Ok(select! {
+        response = group.coordinate(request) => response.map_err(|error| service.read_error(error, "")),
+        () = closed => Err(ApiError::NoLeader),
+        () = service.stopping().wait() => Err(ApiError::ShuttingDown),
+        why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
+    }?)
+}
