@@ -210,6 +210,26 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
             {what: f"max(seedlog_{what}_bytes{{NODES}})" for what in ("live", "dead", "held_back")},
         ),
     ],
+    "Consumer groups": [
+        (
+            "Lag by group",
+            "short",
+            "Records from the committed offsets on, for the ten largest lags. Growth: the members are too slow, or gone.",
+            {"{{group}} {{topic}}": "topk(10, max by (group, topic) (seedlog_group_lag_records{NODES}))"},
+        ),
+        (
+            "Members by group",
+            "short",
+            "The ten largest groups. Members beyond the number of partitions get no records.",
+            {"{{group}}": "topk(10, max by (group) (seedlog_group_members{NODES}))"},
+        ),
+        (
+            "Rebalances in the last ten minutes",
+            "short",
+            "Each member that comes or goes causes one. More: a member crashes, or exceeds its timeouts.",
+            {"{{group}}": "topk(10, max by (group) (delta(seedlog_group_generation{NODES}[10m])))"},
+        ),
+    ],
     "Latency": [
         (
             "Requests, 99th percentile",

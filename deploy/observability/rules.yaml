@@ -112,3 +112,15 @@ groups:
         annotations:
           summary: A changed certificate or policy of {{ $labels.instance }} is broken; the node uses the old one
           runbook_url: docs/runbook.md#seedlogfilerejected
+
+      - alert: SeedlogGroupLagGrows
+        # A busy group always has some lag. The lag of a group that keeps up returns to its earlier minimum.
+        expr: >-
+          max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m])) > 1000
+          and max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m]))
+          > max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m] offset 15m))
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}, and falls back
+          runbook_url: docs/runbook.md#seedloggrouplaggrows

@@ -33,6 +33,9 @@ tests:
       - { series: 'seedlog_silently_lost_entries_total{instance="a"}', values: 0x120 }
       - { series: 'seedlog_rejected_policies_total{instance="a"}', values: 0x120 }
       - { series: 'seedlog_rejected_certificates_total{instance="a"}', values: 0x120 }
+      # One group keeps up with a busy topic, and one catches up.
+      - { series: 'seedlog_group_lag_records{instance="a", group="g", topic="t"}', values: 5000x120 }
+      - { series: 'seedlog_group_lag_records{instance="a", group="h", topic="t"}', values: 900000-5000x120 }
       # It expires after 30 days.
       - series: seedlog_certificate_expiry_timestamp_seconds{instance="a", certificate="server"}
         values: 2592000x120
@@ -185,3 +188,14 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogFileRejected", instance="a"}' }
           - { value: 1, labels: '{alertname="SeedlogFileRejected", instance="b"}' }
+
+  - name: a group falls back, and all nodes say so
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_group_lag_records{instance="a", group="g", topic="t"}', values: 0+100x70 }
+      - { series: 'seedlog_group_lag_records{instance="b", group="g", topic="t"}', values: 0+100x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogGroupLagGrows"}' }

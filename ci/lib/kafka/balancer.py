@@ -7,6 +7,7 @@ import tempfile
 import threading
 import time
 
+from groups import MIXED, leaders_fail
 from nodes import SEEDLOG, Cluster, until
 
 HOST = "192.0.2.1"
@@ -104,6 +105,8 @@ def check(has_tls: bool) -> None:
         assert not [it for it in found if it["reason"].startswith(("ADDRESS_", "NO_", "NODE_"))], found
 
         print(f"  each of {kill_each_node(cluster, kcat)} records was written and read once, in order")
+        if not has_tls:
+            print(f"  a group of each client, and a mixed one: {leaders_fail(cluster, [*zip(MIXED), MIXED], ADDRESS)}")
 
 
 subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -56,12 +56,6 @@ async def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int 
         return [it and it.offset for it in found]
 
 
-@blocking
-async def subscribe(brokers: str, topic: str) -> None:
-    async with started(AIOKafkaConsumer(topic, bootstrap_servers=brokers, group_id="group")) as reader:
-        await reader.getone()
-
-
 def begin_transactions(brokers: str) -> None:
     write(brokers, "default", [], {"transactional_id": "t"})
 

@@ -62,12 +62,6 @@ def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int | None
         return [None if offset == -1 else offset for offset in found]
 
 
-def subscribe(brokers: str, topic: str) -> None:
-    with consumer(brokers) as reader:
-        reader.subscribe([topic])
-        poll(reader)
-
-
 def begin_transactions(brokers: str) -> None:
     Producer({"bootstrap.servers": brokers, "transactional.id": "t", "log_level": 0}).init_transactions(SECONDS_MAX)
 

@@ -45,12 +45,6 @@ def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int | None
         return [(found := reader.offsets_for_times({partition: it})[partition]) and found.offset for it in times_ms]
 
 
-def subscribe(brokers: str, topic: str) -> None:
-    with consumer(brokers, {"group_id": "group"}) as reader:
-        reader.subscribe([topic])
-        next(reader)
-
-
 def begin_transactions(brokers: str) -> None:
     with contextlib.closing(KafkaProducer(bootstrap_servers=brokers.split(","), transactional_id="t")) as producer:
         producer.init_transactions()

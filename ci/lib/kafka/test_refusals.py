@@ -8,7 +8,6 @@ import client_confluent
 import client_python
 from clients import with_each_client
 from common import SECONDS_MAX, Record, cluster, new_topic
-from confluent_kafka import TopicPartition
 
 
 class Refusals(unittest.TestCase):
@@ -31,30 +30,6 @@ class Refusals(unittest.TestCase):
             with self.subTest(client.__name__), self.assertLogs(level="ERROR") as logs:
                 self.assert_refused("Unable to bootstrap", client.log_in)
                 self.assertIn("UnsupportedSaslMechanism", str(logs.output))
-
-    @with_each_client
-    def test_a_member_of_a_group_is_refused(self, client):
-        self.assert_refused("JoinGroup failed|UnsupportedVersion", client.subscribe, new_topic())
-        self.assertTrue(any("no consumer groups" in node.log_file.read_text() for node in cluster().nodes))
-
-    def test_committed_offsets_are_refused(self):
-        def commit(brokers):
-            with client_confluent.consumer(brokers) as reader:
-                reader.commit(offsets=[TopicPartition("default", 0, 0)], asynchronous=False)
-
-        def read_from_committed(brokers):
-            with client_confluent.consumer(brokers) as reader:
-                reader.assign([TopicPartition("default", 0)])
-                client_confluent.poll(reader)
-
-        self.assert_refused("UNSUPPORTED_VERSION.*Commit failed", commit)
-        self.assert_refused("UNSUPPORTED_VERSION.*committed offset", read_from_committed)
-
-    def test_a_reader_with_a_group_id_closes_without_waiting_for_its_last_commit(self):
-        topic, end = new_topic(), time.monotonic() + SECONDS_MAX
-        client_confluent.write(cluster().brokers, topic, [Record()])
-        client_confluent.read(cluster().brokers, topic, 1)
-        self.assertLess(time.monotonic(), end)
 
     @with_each_client
     def test_a_record_that_is_too_large_after_decompression_is_refused(self, client):

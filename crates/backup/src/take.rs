@@ -44,6 +44,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         None => Default::default(),
     };
     let backup = manifest.end();
+    let began_ms = clock::wall_ms();
     // The first entry is the last one that the backup has. It shows that both belong to the same log.
     let mut answers = Box::pin(client.backup(backup.index.saturating_sub(1)).await?);
     let ended = || Error::Call(seedlog_client::Error::StreamEnded);
@@ -71,7 +72,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     if copy.chunk.after.next_index() < end_index {
         return Err(ended());
     }
-    copy.finish(confirmed).await?;
+    copy.finish(confirmed.then_some(began_ms)).await?;
     let Copy { manifest, chunk, new_records, new_bytes, missed_records, missed, .. } = copy;
     let topics = chunk.after.state.topics.infos();
     Ok(Taken {
@@ -188,11 +189,12 @@ impl Copy<'_> {
         Ok(())
     }
 
-    /// A backup that may lack acknowledged records can be restored, but does not count as fresh.
-    async fn finish(&mut self, is_confirmed: bool) -> Result<(), Error> {
+    /// The backup has all records that were acknowledged before `confirmed_ms`. Without this time it can be restored, but
+    /// does not count as fresh.
+    async fn finish(&mut self, confirmed_ms: Option<u64>) -> Result<(), Error> {
         self.save().await?;
         let before_ms = self.manifest.finished.map_or(self.manifest.end().time_ms, |before| before.time_ms);
-        let time_ms = if is_confirmed { clock::wall_ms() } else { before_ms };
+        let time_ms = confirmed_ms.unwrap_or(before_ms);
         self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms });
         self.manifest.write(self.target).await
     }

@@ -77,8 +77,21 @@ impl Until {
 
     /// A time cannot name this moment, because the last records may have the same append time as the deletion.
     async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
+        // The topic of this name at the start of the chunk that was read last.
+        let mut later = None;
         for (at, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
+            let id = chunk.after.state.topics.find(name);
+            if id.is_some() && later.is_some_and(|later| later != id) {
+                // The log has removed the segment with the deletion before a backup had it.
+                return match chunks[at + 1].before.records - info.after.records {
+                    0 => Ok((at, chunk)),
+                    lacking => Err(self.not_covered(format!(
+                        "it lacks the deletion and {lacking} records from that time; --until-offset restores what it has"
+                    ))),
+                };
+            }
+            later = Some(chunk.before.state.topics.find(name));
             let deletions = chunk.outcomes().filter(|(entry, outcome)| {
                 matches!(outcome, Outcome::Topic(topic) if topic.name == name)
                     && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))

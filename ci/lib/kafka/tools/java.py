@@ -5,6 +5,7 @@ import subprocess
 import threading
 import time
 
+import groups
 from common import cluster, new_name
 from lines import HERE, SCRATCH, Case, example, run
 from nodes import Cluster, until
@@ -62,6 +63,14 @@ class Java(Case):
         self.assert_written(offsets.read_bytes().splitlines(), nodes.seedlog("consume", "-t", "numbers"), lines)
         self.assertRegex(last_line, "^records sent again: [1-9]")
         print(f"{len(lines)} records, {KILLS} kills, {last_line}", end=" ", flush=True)
+
+    def test_a_group_goes_on_while_members_and_leaders_fail(self):
+        java = groups.program("Java", *JAVA, "Member")
+        sticky = groups.program("Java, cooperative", *JAVA, "Member", further=["CooperativeStickyAssignor"])
+        nodes = self.enterContext(Cluster(3, ["--heartbeat-ms=300"]))
+        each = [[java], [java, groups.seedlog()], [sticky, groups.COOPERATIVE[1]]]
+        found = [groups.members_fail(nodes, kinds) for kinds in each]
+        print(*found, groups.leaders_fail(nodes, each), sep="; ", end=" ", flush=True)
 
     def test_the_example_of_the_documentation_writes_its_record(self):
         topic, source = new_name(), SCRATCH / "Example.java"

@@ -2,8 +2,10 @@
 
 import os
 
+import groups
 from common import cluster, new_name, new_topic
 from lines import HERE, SCRATCH, Case, example, run
+from nodes import Cluster
 
 GO = os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
 PROGRAM = SCRATCH / "lines"
@@ -16,6 +18,13 @@ class Sarama(Case):
 
     def test_sarama_writes_and_reads_with_each_codec(self):
         self.check_each_codec(PROGRAM)
+
+    def test_a_group_goes_on_while_members_and_leaders_fail(self):
+        run("go", "build", "-o", SCRATCH / "member", HERE / "member.go", env=GO)
+        sarama = groups.program("Sarama", SCRATCH / "member", commits_by_itself=False)
+        nodes, mixed = self.enterContext(Cluster(3, ["--heartbeat-ms=300"])), [sarama, groups.seedlog()]
+        found = groups.members_fail(nodes, [sarama]), groups.members_fail(nodes, mixed)
+        print(*found, groups.leaders_fail(nodes, [[sarama], mixed]), sep="; ", end=" ", flush=True)
 
     def test_the_default_version_of_sarama_is_refused(self):
         with self.assertRaisesRegex(RuntimeError, "version of API is not supported"):

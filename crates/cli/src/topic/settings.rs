@@ -170,10 +170,12 @@ pub async fn fence(args: Fence, format: Output) -> Result<ExitCode, Failure> {
     output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
 }
 
-/// The records that a change of the limits deletes at once, in words. No record is older than `counted_ms`.
+/// The records that a change of the limits deletes at once, in words. The log has counted `counted_ms` of its age.
 fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
+    /// The leader counts the time once a minute.
+    const UNCOUNTED_MS_MAX: u64 = 65_000;
     let (now, records) = (topic.retention.unwrap_or_default(), show::records(topic));
-    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms };
+    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms + UNCOUNTED_MS_MAX };
     let shorter = change.age_ms_max.filter(|ms| (1..oldest_ms).contains(ms));
     let by_age = shorter.map(|ms| format!("the records older than {} (at most {records})", Age(ms)));
     let above = |max| topic.partitions.iter().map(|partition| partition.bytes.saturating_sub(max)).sum::<u64>();

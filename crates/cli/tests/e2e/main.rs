@@ -29,6 +29,7 @@ mod flipped_bits;
 mod forgotten;
 mod full_disk;
 mod gossip_key;
+mod groups;
 mod grpc_bytes;
 mod health;
 mod identity;

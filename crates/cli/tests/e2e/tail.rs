@@ -107,6 +107,11 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
         format!("GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}Connection: close\r\n\r\n");
     let elsewhere = Node::start_with(&[]).http(request.as_bytes());
     assert_eq!((elsewhere.status, elsewhere.error()["reason"].as_str()), (412, Some("OTHER_CLUSTER")));
+    // Another record has this offset, or none.
+    for other in [format!("{}/1", last_event.rsplit_once('/').unwrap().0), last_event.trim().replace(" 1@", " 9@")] {
+        let refused = node.http(request.replace(last_event.trim(), &other).as_bytes());
+        assert_eq!((refused.status, refused.error()["reason"].as_str()), (412, Some("OTHER_HISTORY")), "{other}");
+    }
     let mut again = Events::open(&node, "values=text", &last_event);
     assert_eq!(again.next().data["value_text"], "c");
     // An offset past the log's end: the node waits for the record.

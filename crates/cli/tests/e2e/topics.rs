@@ -8,13 +8,13 @@ use seedlog_client::{Client, TopicChange, partition_of_key};
 use serde_json::json;
 
 /// Starts a command whose stdout is the file `out`.
-fn follow(user: &User, line: &str) -> Process {
+pub fn follow(user: &User, line: &str) -> Process {
     let (log, out) = (LogFile::new("consume"), std::fs::File::create(user.path("out")).unwrap());
     Process { child: user.command(line).stdout(out).stderr(log.writer()).spawn().unwrap(), log }
 }
 
 /// Waits until the file `out` has `count` lines, and returns them sorted.
-fn followed(user: &User, count: usize) -> Vec<String> {
+pub fn followed(user: &User, count: usize) -> Vec<String> {
     let out = within(SOON, || Some(user.read("out")).filter(|out| out.matches('\n').count() >= count));
     let mut lines: Vec<String> = out.lines().map(str::to_owned).collect();
     lines.sort();

@@ -46,6 +46,8 @@ pub enum MirrorError {
          source was restored, or is not the origin of the copy"
     )]
     Diverged { topic: String, partition: u32, offset: u64 },
+    #[error("the source has deleted the topic {topic:?} before all its records were copied")]
+    Unfinished { topic: String },
     #[error("the source has deleted the topic {topic:?} and created it again; the destination has the earlier one")]
     TopicReplaced { topic: String },
     #[error(

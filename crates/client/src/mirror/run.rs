@@ -21,6 +21,8 @@ struct Run {
     first_ends: Option<BTreeMap<(u32, u32), u64>>,
     /// The last records of all partitions were compared, and nothing has failed since.
     is_compared: bool,
+    /// The topics that had records to copy in the last round.
+    lagging: BTreeSet<String>,
     offsets_copied: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
 }
@@ -64,13 +66,13 @@ impl Mirror {
         if !std::mem::replace(&mut run.is_compared, true) {
             tell(News::Began(standing));
         }
-        run.claimed.retain(|topic, _| {
-            let exists = pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_ok();
-            if !exists {
-                tell(News::SourceDeleted { topic: topic.clone() });
+        let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
+        for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
+            if self.options.ends_at_end && run.lagging.contains(&topic) {
+                return Err(MirrorError::Unfinished { topic });
             }
-            exists
-        });
+            tell(News::SourceDeleted { topic });
+        }
         let first_ends = run.first_ends.get_or_insert_with(|| {
             let ends =
                 pairs.iter().map(|pair| pair.partitions().map(|it| ((pair.source.id, it.partition), it.source.end)));
@@ -94,6 +96,7 @@ impl Mirror {
                 }
             }
         }
+        run.lagging = turns.iter().map(|(pair, _)| pair.source.name.clone()).collect();
         self.for_each(&turns, |(pair, standing)| self.copy(pair, standing)).await?;
         let (turns, is_due) =
             (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));

@@ -1,6 +1,7 @@
 //! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
-//! `OFFSET@CLUSTER/TOPIC_ID`. A client that reconnects with Last-Event-ID, as browsers do, continues after the last
-//! record it received. It gets an error from another cluster, and from a new topic with the same name.
+//! `OFFSET@CLUSTER/TOPIC_ID/APPEND_TIME`. A client that reconnects with Last-Event-ID, as browsers do, continues after
+//! the last record it received. It gets an error from another cluster, from a new topic with the same name, and from a
+//! partition that has lost this record.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -37,11 +38,16 @@ pub async fn tail(
 ) -> Result<Response, Failure> {
     let as_text = query.values_as_text()?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
-    if let Some((seen, cluster, topic_id)) = last_event_id(headers)? {
-        service = service.expecting(Some(&cluster));
-        request = ConsumeRequest { start: Start::Offset.into(), offset: seen + 1, topic_id: Some(topic_id), ..request };
+    let seen = last_event_id(headers)?;
+    if let Some(Seen { offset, cluster, topic_id, .. }) = &seen {
+        service = service.expecting(Some(cluster));
+        request =
+            ConsumeRequest { start: Start::Offset.into(), offset: offset + 1, topic_id: Some(*topic_id), ..request };
     }
     let reader = Reader::open(&service, &request).await?;
+    if let Some(seen) = seen {
+        seen.check(&reader).await?;
+    }
     let (first, next) = reader.partition.range();
     let cluster = shown_cluster_id(service.cluster_id());
     let events = consume_stream(reader, request.clone())?;
@@ -60,7 +66,7 @@ fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool
     match answer {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            let id = format!("{}@{cluster}/{}", record.offset, consumed.topic_id);
+            let id = format!("{}@{cluster}/{}/{}", record.offset, consumed.topic_id, record.append_time_ms);
             Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
@@ -71,16 +77,40 @@ fn json(shown: &impl Serialize) -> String {
     serde_json::to_string(shown).expect("strings and numbers always encode")
 }
 
-/// The offset, the cluster and the topic id of the last event that the client received. A client that received none
-/// sends an empty header.
-pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<(u64, String, u32)>, Failure> {
+/// The last record that the client received.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Seen {
+    pub offset: u64,
+    cluster: String,
+    topic_id: u32,
+    append_time_ms: i64,
+}
+
+impl Seen {
+    /// A data directory that went back to an earlier copy gives the same offsets to other records. A trimmed record cannot
+    /// be compared, and passes.
+    async fn check(&self, reader: &Reader) -> Result<(), Failure> {
+        let is_same = match reader.consume(ConsumeRequest { offset: self.offset, ..ConsumeRequest::default() }).await {
+            Ok(found) => found.record.is_some_and(|record| record.append_time_ms == self.append_time_ms),
+            Err(ApiError::OffsetOutOfRange { asked, first, .. }) => asked < first,
+            Err(error) => return Err(error.into()),
+        };
+        if is_same { Ok(()) } else { Err(Failure::OtherHistory { offset: self.offset }) }
+    }
+}
+
+/// A client that received no event sends an empty header.
+pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<Seen>, Failure> {
     let Some(given) = headers.get("last-event-id").filter(|given| !given.is_empty()) else { return Ok(None) };
     let given = String::from_utf8_lossy(given.as_bytes()).into_owned();
     let max = u64::MAX - 1;
     let (offset, rest) = given.split_once('@').unwrap_or_default();
-    let (cluster, topic_id) = rest.split_once('/').unwrap_or_default();
-    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id)) {
-        Some((seen, topic_id)) => Ok(Some((seen, cluster.to_owned(), topic_id))),
+    let (cluster, rest) = rest.split_once('/').unwrap_or_default();
+    let (topic_id, time) = rest.split_once('/').unwrap_or_default();
+    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(number(time))) {
+        Some((offset, (topic_id, append_time_ms))) => {
+            Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, append_time_ms }))
+        }
         None => Err(Failure::LastEventId { given, max }),
     }
 }
@@ -99,8 +129,10 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        assert_eq!(parsed(b"18446744073709551614@c/7").ok(), Some(Some((u64::MAX - 1, "c".to_owned(), 7))));
-        for bad in [&b"18446744073709551615@c/7"[..], b"-1@c/7", b"+1@c/7", b"one@c/7", b"1", b"1@c", b"\xff"] {
+        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, append_time_ms: 9 };
+        assert_eq!(parsed(b"18446744073709551614@c/7/9").ok(), Some(Some(last)));
+        for bad in [&b"18446744073709551615@c/7/9"[..], b"-1@c/7/9", b"+1@c/7/9", b"one@c/7/9", b"1", b"1@c/7", b"\xff"]
+        {
             let message = parsed(bad).unwrap_err().to_string();
             assert!(message.contains("it must be the id of an event"), "{message}");
         }

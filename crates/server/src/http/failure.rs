@@ -23,10 +23,15 @@ pub enum Failure {
     #[error(transparent)]
     Query(#[from] BadQuery),
     #[error(
-        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID, with an \
-         offset up to {max}"
+        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/TIME, with \
+         an offset up to {max}"
     )]
     LastEventId { given: String, max: u64 },
+    #[error(
+        "the partition has lost the record at offset {offset} that Last-Event-ID names, so its next records belong to \
+         another history; a data directory may have been replaced with an earlier copy"
+    )]
+    OtherHistory { offset: u64 },
     #[error("the body has {bytes} bytes or more, the limit is {MESSAGE_BYTES_MAX}")]
     BodyTooLarge { bytes: u64 },
     #[error("the body did not arrive within {after:?}")]
@@ -74,6 +79,7 @@ impl Failure {
             Failure::Api(error) => status_of(error),
             Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => StatusCode::BAD_REQUEST,
             Failure::BodyBroken { .. } | Failure::BodyUnasked { .. } => StatusCode::BAD_REQUEST,
+            Failure::OtherHistory { .. } => StatusCode::PRECONDITION_FAILED,
             Failure::BodyTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Failure::BodyLate { .. } => StatusCode::REQUEST_TIMEOUT,
             Failure::NotAnswered { .. } => StatusCode::GATEWAY_TIMEOUT,
@@ -110,6 +116,9 @@ impl Failure {
             }
             Failure::LastEventId { given, .. } => {
                 (INVALID, json!({"reason": "BAD_HEADER", "name": "Last-Event-ID", "given": given}))
+            }
+            Failure::OtherHistory { offset } => {
+                (Code::FailedPrecondition, json!({"reason": "OTHER_HISTORY", "offset": offset}))
             }
             Failure::BodyTooLarge { bytes } => {
                 (INVALID, json!({"reason": "BODY_TOO_LARGE", "bytes": bytes, "max": MESSAGE_BYTES_MAX}))

@@ -79,6 +79,7 @@ mod tests {
             Failure::Body(BadBody::Empty { expected: "" }),
             Failure::Query(BadQuery::Repeated { name: "" }),
             Failure::LastEventId { given: text(), max: 0 },
+            Failure::OtherHistory { offset: 0 },
             Failure::BodyTooLarge { bytes: 0 },
             Failure::BodyLate { after: Duration::ZERO },
             Failure::BodyBroken { error: text() },
@@ -130,7 +131,7 @@ mod tests {
         ];
         for failure in &all {
             match failure {
-                Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => {}
+                Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } | Failure::OtherHistory { .. } => {}
                 Failure::BodyTooLarge { .. } | Failure::BodyLate { .. } | Failure::BodyBroken { .. } => {}
                 Failure::BodyUnasked { .. } | Failure::NotAnswered { .. } => {}
                 Failure::ForeignHost { .. } | Failure::ForeignOrigin { .. } => {}

@@ -35,6 +35,24 @@ fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
 }
 
 #[test]
+fn a_deletion_that_the_log_removed_between_two_backups_is_the_last_one_all_the_same() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    at(&node, "produce -t orders -m old");
+    at(&node, "topic delete orders --yes");
+    // A segment of this size goes as soon as no topic has records.
+    let value = "x".repeat(600_000) + "\n";
+    must(&["produce", "-t", "orders", "--addr", &node.rpc], value.repeat(2).as_bytes());
+    backup(&target, &node.rpc);
+    at(&node, "topic delete orders --yes");
+    at(&node, "topic trim default 0");
+    backup(&target, &node.rpc);
+    assert_eq!(verify(&target)["topics"][2]["deleted_ms"], json!(null), "the backup has the deletion");
+    must(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
+    assert!(at(&start(&dir), "consume -t orders") == value.repeat(2));
+}
+
+#[test]
 fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
     let (node, scratch) = (Node::start_with(&[]), Scratch::new());
     let (target, dir) = (scratch.path("backup"), scratch.path("restored"));

@@ -18,7 +18,7 @@ fn start() -> Secured {
     Secured::start(|certs| {
         certs.issue("shop", &[]);
         let rules = ["produce", "consume", "admin"].map(|it| format!("p, root, *, {it}\np, shop, orders, {it}\n"));
-        std::fs::write(certs.file("policy.csv"), rules.concat()).unwrap();
+        std::fs::write(certs.file("policy.csv"), rules.concat() + "p, shop, group:shop, consume\n").unwrap();
     })
 }
 
@@ -33,7 +33,10 @@ fn the_commands_work_with_rights_for_one_topic() {
     run("produce -t orders -m paid");
     run("topic set orders --partitions 2 --yes");
     assert_eq!(run("consume -t orders"), "paid\n");
+    assert_eq!(run("consume -t orders --group shop"), "paid\n");
     for command in [
+        "group list",
+        "group describe shop",
         "status",
         "cluster nodes",
         "topic list",
@@ -90,7 +93,8 @@ async fn no_route_shows_the_records_the_name_or_the_existence_of_another_topic()
 
     // The rows of the table use the topic `default` or the cluster.
     for (_, method, message, routes) in TABLE {
-        let is_allowed = ["GetServers", "RegisterProducer", "ListTopics"].iter().any(|name| method.ends_with(name));
+        let is_allowed =
+            ["GetServers", "RegisterProducer", "ListTopics", "ListGroups"].iter().any(|name| method.ends_with(name));
         assert_eq!(grpc(shop, method, *message).await, if is_allowed { "Ok" } else { "PermissionDenied" }, "{method}");
         for (route, body) in *routes {
             assert_eq!(http_text(shop, route, body).await.0, if is_allowed { 200 } else { 403 }, "{route}");

@@ -54,6 +54,11 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/SetTopic", b"", &[("PATCH /v1/topics/default", "{}")]),
     (ADMIN, "log.v1.AdminService/DeleteTopic", b"", &[("DELETE /v1/topics/default", "")]),
     (ADMIN, "log.v1.AdminService/ContinueAt", b"", &[]),
+    (ANY, "log.v1.GroupService/ListGroups", b"", &[("GET /v1/groups", "")]),
+    (CONSUME, "log.v1.GroupService/GetOffsets", b"\x0a\x01g", &[("GET /v1/groups/g/offsets", "")]),
+    (CONSUME, "log.v1.GroupService/CommitOffsets", b"\x0a\x01g", &[("PUT /v1/groups/g/offsets", r#"{"offsets":[]}"#)]),
+    (&["consume", "admin"], "log.v1.GroupService/DescribeGroup", b"\x0a\x01g", &[("GET /v1/groups/g", "")]),
+    (ADMIN, "log.v1.GroupService/DeleteGroup", b"\x0a\x01g", &[("DELETE /v1/groups/g", "")]),
     (ADMIN, "log.v1.AdminService/RemoveServer", b"", &[("POST /v1/remove-server", r#"{"id":""}"#)]),
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),
@@ -75,6 +80,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/ReadIndex", b"", &[]),
     (PEER, "raft.v1.RaftService/Forward", b"", &[]),
     (PEER, "raft.v1.RaftService/Change", b"", &[]),
+    (PEER, "raft.v1.RaftService/Coordinate", b"", &[]),
     (PEER, "raft.v1.RaftService/Room", b"", &[]),
     (PEER, "raft.v1.RaftService/Entries", b"", &[]),
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
@@ -152,7 +158,11 @@ async fn each_method_and_route_needs_its_action_and_grpc_and_http_answer_alike()
     let listed = TABLE.iter().flat_map(|(_, _, _, routes)| routes.iter().map(without_query));
     let listed: BTreeSet<String> = listed.chain(FOR_EVERYONE.map(str::to_owned)).collect();
     let openapi = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/log/v1/openapi.json"));
-    assert_eq!(listed, routes(&openapi.unwrap().replace("{topic}", "default")), "each route has a row");
+    assert_eq!(
+        listed,
+        routes(&openapi.unwrap().replace("{topic}", "default").replace("{group}", "g")),
+        "each route has a row"
+    );
     for route in listed {
         let (method, path) = route.split_once(' ').unwrap();
         let answer = node.curl(method, path, "");

@@ -57,6 +57,7 @@ const WITH_A_LOG: [(&str, &str); 52] = [
     ("seedlog_kept_records", "gauge"),
     ("seedlog_appended_records", "counter"),
     ("seedlog_topics", "gauge"),
+    ("seedlog_groups", "gauge"),
     ("seedlog_partitions", "gauge"),
     ("seedlog_producers", "gauge"),
     ("seedlog_live_bytes", "gauge"),

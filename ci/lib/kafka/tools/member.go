@@ -1,0 +1,47 @@
+// A member of a group, with Sarama. ../groups.py describes the arguments and the output.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/Shopify/sarama"
+)
+
+type printer struct{}
+
+func (printer) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (printer) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+func (printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for record := range claim.Messages() {
+		fmt.Println(record.Partition, record.Offset)
+		session.MarkMessage(record, "")
+	}
+	return nil
+}
+
+func main() {
+	config := sarama.NewConfig()
+	config.Version, config.Consumer.Offsets.Initial = sarama.V2_1_0_0, sarama.OffsetOldest
+	config.Consumer.Group.Session.Timeout, _ = time.ParseDuration(os.Args[4] + "ms")
+	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
+	// Sarama gives up its generation after so many failed heartbeats, and sends them without a pause.
+	config.Metadata.Retry.Max = 1000
+	group, err := sarama.NewConsumerGroup(strings.Split(os.Args[1], ","), os.Args[2], config)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer group.Close()
+	running, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	for running.Err() == nil {
+		if err := group.Consume(running, os.Args[3:4], printer{}); err != nil {
+			log.Print(err)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+//! Consumer groups on the command line and by HTTP. `ci/lib/kafka` has the tests with Kafka's clients.
+
+use crate::cluster::{signal, within};
+use crate::node::{Node, SOON, text};
+use crate::process::{LogFile, Process};
+use crate::topics::{follow, followed};
+use crate::typed::User;
+use serde_json::{Value, json};
+use std::process::Stdio;
+
+/// A node whose topic `t` has two partitions, with the records a, b, c and d, e.
+fn start(flags: &[&str]) -> (Node, User) {
+    let mut user = User::of("");
+    let node = Node::agent(&[&["--data-dir", user.path("data").to_str().unwrap(), "--bootstrap"], flags].concat(), &[]);
+    user.addr.clone_from(&node.rpc);
+    user.must("topic create t --partitions 2");
+    user.must("produce -t t -p 0 -m a -m b -m c");
+    user.must("produce -t t -p 1 -m d -m e");
+    (node, user)
+}
+
+fn sorted(lines: String) -> String {
+    let mut lines: Vec<&str> = lines.lines().collect();
+    lines.sort_unstable();
+    lines.concat()
+}
+
+fn owned(user: &User) -> usize {
+    let described = user.command("group describe g --output json").output().unwrap().stdout;
+    let group: Value = serde_json::from_slice(&described).unwrap_or_default();
+    let owners = group["partitions"].as_array().into_iter().flatten().filter_map(|it| it["member_id"].as_str());
+    owners.filter(|id| !id.is_empty()).collect::<std::collections::BTreeSet<_>>().len()
+}
+
+fn interrupt(member: &mut Process) {
+    signal("INT", &member.child.id().to_string());
+    assert!(within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
+}
+
+#[test]
+fn a_group_goes_on_where_it_has_stopped_or_where_it_was_moved() {
+    let (_node, user) = start(&[]);
+    let read = |flags: &str| user.must(format!("consume -t t -g g {flags}").trim());
+    assert_eq!(sorted(["-n 1", "--max-bytes 2", "", ""].map(read).concat()), "abcde");
+    for (to, wanted) in [("start", "abcde"), ("-1", "ce"), ("1 -p 0", "bc"), ("-1h", "abcde"), ("end", "")] {
+        user.must(&format!("group seek g --to {to}"));
+        assert_eq!(sorted(read("")), wanted, "{to}");
+    }
+    user.fails("group seek g --to 3", 2, "partition 1 of \"t\" has no offset 3, expected 0..=2");
+    assert_eq!(user.must("consume -t t -g late --from latest"), "");
+    user.must("produce -t t -p 1 -m f");
+    assert_eq!(
+        user.must("group list"),
+        "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        1    t\nlate  empty  0        1    t\n"
+    );
+    user.fails("group delete g", 2, "to delete the group \"g\" and its 2 committed offsets, use --yes");
+    user.must("group delete g --yes");
+    user.fails("group describe g", 1, "there is no group \"g\"");
+    user.fails("consume -t t -g g --from 1", 2, "seedlog group seek");
+    user.fails("consume -t u -g g", 1, "there is no topic");
+    assert_eq!(sorted(read("")), "abcdef");
+}
+
+#[test]
+fn members_share_the_partitions_also_later_ones_and_commit_when_they_are_interrupted() {
+    for strategy in ["range", "cooperative-sticky"] {
+        let (node, user) = start(&[]);
+        let users = [(); 3].map(|()| User::of(&node.rpc));
+        let mut members = users.each_ref().map(|it| follow(it, &format!("consume -t t -g g -f --strategy {strategy}")));
+        within(SOON, || (owned(&user) == 2).then_some(()));
+        user.fails("group seek g --to start", 1, "member");
+        user.fails("consume -t t -g g --strategy roundrobin", 1, strategy);
+        user.must("topic set t --partitions 3");
+        within(SOON, || (owned(&user) == 3).then_some(()));
+        (0..3).for_each(|partition| drop(user.must(&format!("produce -t t -p {partition} -m x"))));
+        let all = || sorted(users.each_ref().map(|it| it.read("out")).concat());
+        within(SOON, || (all().len() >= 8).then_some(()));
+        assert!(users.iter().all(|it| followed(it, 1).contains(&"x".to_owned())));
+        members.iter_mut().for_each(interrupt);
+        let group = user.json("group describe g");
+        assert_eq!((all(), &group["lag"], &group["members"]), ("abcdexxx".to_owned(), &json!(0), &json!([])));
+    }
+}
+
+#[test]
+fn records_that_stdout_does_not_take_are_not_committed() {
+    let (_node, user) = start(&[]);
+    let full = std::fs::File::create("/dev/full").unwrap();
+    assert_eq!(user.command("consume -t t -g g").stdout(full).output().unwrap().status.code(), Some(1));
+    assert_eq!(sorted(user.must("consume -t t -g g")), "abcde");
+
+    // The record is larger than the pipe, which nobody reads.
+    user.write("f", &"x".repeat(500_000));
+    user.must("produce -t t -p 0 f");
+    let log = LogFile::new("consume");
+    let child = user.command("consume -t t -g g").stdout(Stdio::piped()).stderr(log.writer()).spawn().unwrap();
+    let mut member = Process { child, log };
+    std::io::Read::read_exact(member.child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+    interrupt(&mut member);
+    assert_eq!(user.json("group describe g")["lag"], 1);
+}
+
+#[test]
+fn a_single_reader_commits_by_http_and_a_backup_has_its_place() {
+    let (node, user) = start(&[]);
+    let path = "/v1/groups/a%2Fb/offsets";
+    let put = |offset: Value| node.curl("PUT", path, &json!({ "offsets": [offset] }).to_string());
+    assert_eq!(put(json!({"topic": "t", "partition": 0, "offset": 2, "metadata": "m"})).status, 200);
+    for (offset, reason) in [
+        (json!({"topic": "t", "partition": 0, "offset": 4}), "OFFSET_OUT_OF_RANGE"),
+        (json!({"topic": "t", "partition": 2, "offset": 0}), "UNKNOWN_PARTITION"),
+        (json!({"topic": "t", "topic_id": 9, "partition": 0, "offset": 0}), "TOPIC_DELETED"),
+        (json!({"topic": "t", "partition": 0, "offset": 0, "metadata": "m".repeat(4097)}), "GROUP_REFUSED"),
+    ] {
+        assert_eq!(put(offset).error()["reason"], reason);
+    }
+    let wanted = r#"{"offsets":[{"topic":"t","topic_id":1,"partition":0,"offset":2,"metadata":"m"}]}"#;
+    assert_eq!(text(node.curl("GET", path, "").body.as_ref()).trim(), wanted);
+    let metrics = text(node.curl("GET", "/metrics", "").body.as_ref());
+    assert!(metrics.contains("seedlog_group_lag_records{group=\"a/b\",topic=\"t\"} 1\n"), "{metrics}");
+
+    user.must("backup create backup");
+    user.must("backup restore backup restored");
+    let restored = Node::agent(&["--data-dir", user.path("restored").to_str().unwrap()], &[]);
+    assert_eq!(sorted(User::of(&restored.rpc).must("consume -t t -g a/b")), "cde");
+}
+
+#[test]
+fn doctor_finds_missed_records_and_frequent_rebalances() {
+    let (_node, user) = start(&[]);
+    let found = || text(&user.command("doctor").output().unwrap().stdout);
+    user.must("group seek late -t t --to start");
+    user.must("topic trim t 2 -p 0 --yes");
+    assert!(found().contains("2 records were trimmed before the group \"late\" read them"), "{}", found());
+    let read = user.command("consume -t t -g late").output().unwrap();
+    assert!(text(&read.stderr).contains("offsets 0..2") && sorted(text(&read.stdout)) == "cde", "{read:?}");
+
+    let _member = follow(&user, "consume -t t -g g -f --session-timeout 2s");
+    followed(&user, 3);
+    assert!(!found().contains("GROUP_"), "{}", found());
+    while user.json("group describe g")["generation"].as_u64() < Some(11) {
+        user.must("consume -t t -g g");
+    }
+    assert!(found().contains("GROUP_REBALANCES"), "{}", found());
+}
+
+#[test]
+fn the_leader_deletes_an_idle_group_and_keeps_one_with_a_member() {
+    let (_node, user) = start(&["--group-retention=1s"]);
+    let _member = follow(&user, "consume -t t -g g -f");
+    followed(&user, 5);
+    user.must("group seek idle -t t --to end");
+    let groups = within(SOON, || Some(user.json("group list")["groups"].take()).filter(|it| it[1].is_null()));
+    assert_eq!(groups[0]["name"], "g");
+}
