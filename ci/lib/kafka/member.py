@@ -47,7 +47,8 @@ def kafka_python() -> None:
 
     with contextlib.closing(KafkaConsumer(topic, **PYTHON)) as reader:
         while signal.SIGTERM not in asked:
-            if places := [(it.partition, it.offset) for records in reader.poll(100).values() for it in records]:
+            # This client loses the answer to a join that comes between two polls, so a poll outlasts a rebalance.
+            if places := [(it.partition, it.offset) for records in reader.poll(8000).values() for it in records]:
                 with processed(places):
                     reader.commit()
 

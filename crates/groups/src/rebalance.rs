@@ -10,6 +10,9 @@ use seedlog_kafka::messages::{JoinGroupResponse, JoinedMember, SyncGroupResponse
 use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember};
 use std::time::Duration;
 
+/// The first member of a group waits so long for others that were started with it.
+pub(crate) const FIRST_MEMBER_WAITS: Duration = Duration::from_millis(50);
+
 impl<R> Group<R> {
     /// Removes the members whose time is over. Returns whether the group needs [`Group::advance`].
     pub fn expire(&mut self, context: &mut Context<'_, R>) -> bool {
@@ -29,7 +32,9 @@ impl<R> Group<R> {
         };
         let expired: Vec<_> = self.sessions.iter().filter_map(|(id, it)| Some((id.clone(), reason(it)?))).collect();
         expired.iter().for_each(|(id, reason)| self.expel(id, ErrorCode::UNKNOWN_MEMBER_ID, reason, context));
-        !expired.is_empty() || self.offered_ids.len() < offered
+        !expired.is_empty()
+            || self.offered_ids.len() < offered
+            || (self.is_rebalancing && self.stored.members.is_empty())
     }
 
     /// Does nothing while a change of the group is under way.
@@ -44,7 +49,11 @@ impl<R> Group<R> {
                 context.answer(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
             }
         }
-        if self.is_rebalancing && self.sessions.values().all(|session| session.joining.is_some()) {
+        let waits = self.stored.members.is_empty() && context.now < self.waits_since + FIRST_MEMBER_WAITS;
+        if self.is_rebalancing
+            && (!waits || self.sessions.is_empty())
+            && self.sessions.values().all(|session| session.joining.is_some())
+        {
             self.is_rebalancing = false;
             if !self.sessions.is_empty() || !self.stored.members.is_empty() {
                 self.sessions.values_mut().for_each(|session| session.is_restarted = false);

@@ -1,3 +1,4 @@
+use crate::rebalance::FIRST_MEMBER_WAITS;
 use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
@@ -26,6 +27,7 @@ impl Cluster {
         for (count, id) in (1..).zip(ids) {
             cluster.join(id, true, instance.filter(|_| count == 1), "t");
             ids[..count - 1].iter().for_each(|id| cluster.join(id, false, instance.filter(|_| *id == ids[0]), "t"));
+            cluster.pass(FIRST_MEMBER_WAITS);
             cluster.apply();
             ids[..count].iter().for_each(|id| cluster.sync(id, count as i32, ids));
             cluster.apply();

@@ -19,7 +19,7 @@ macro_rules! with_apis {
             Fetch = 1, 4..=11, FetchRequest, FetchResponse;
             ListOffsets = 2, 1..=5, ListOffsetsRequest, ListOffsetsResponse;
             Metadata = 3, 0..=8, MetadataRequest, MetadataResponse;
-            OffsetCommit = 8, 2..=7, OffsetCommitRequest, OffsetCommitResponse;
+            OffsetCommit = 8, 1..=7, OffsetCommitRequest, OffsetCommitResponse;
             OffsetFetch = 9, 1..=5, OffsetFetchRequest, OffsetFetchResponse;
             FindCoordinator = 10, 0..=2, FindCoordinatorRequest, FindCoordinatorResponse;
             JoinGroup = 11, 0..=5, JoinGroupRequest, JoinGroupResponse;

@@ -13,7 +13,7 @@ use seedlog_runtime::select;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-const TICK: Duration = Duration::from_millis(200);
+const TICK: Duration = Duration::from_millis(100);
 /// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
 /// count for the sessions.
 const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);

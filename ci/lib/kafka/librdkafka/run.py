@@ -67,9 +67,10 @@ def fault_of_run(entry: str, scenario: str, brokers: str, directory: Path) -> st
     if status:
         return f"the exit status is {status}"
     # The exit status is also 0 after a skipped test, and after a failure that the suite calls a known issue.
-    state = json.loads((directory / "report.json").read_text())["tests"][name]["state"]
-    if state != "PASSED":
-        return f"the state is {state}"
+    report = json.loads((directory / "report.json").read_text())["tests"]
+    listed = {it.partition("/")[0] for group in LIST["pass"] for it in group["tests"] if it[:4] == name[:4]}
+    if states := {it: report[it]["state"] for it in listed if report[it]["state"] != "PASSED"}:
+        return f"the states are {states}"
     return None if not part or re.search(rf"{re.escape(part)}.*: PASS ", printed) else "no such part has run"
 
 
@@ -87,6 +88,8 @@ results = []
 for group in LIST["pass"]:
     scenario, entries = group["scenario"], [it for it in group["tests"] if any(text in it for text in PATTERNS)]
     if entries:
+        # The suite selects tests by their number, and several tests have the number 0045. One run covers them all.
+        entries = list({(it[:4], it.partition("/")[2]): it for it in entries}.values())
         with Cluster(3, SCENARIOS[scenario]) as cluster, ThreadPoolExecutor(AT_ONCE) as pool:
             # One test reads ../src/statistics_schema.json.
             (cluster.directory / "src").symlink_to(SUITE.parent / "src")

@@ -97,13 +97,14 @@ messages! {
         generation: i32 = -1,
         member_id: String,
         instance_id: Option<String> [7..],
-        retention_ms: i64 [..=4] = -1,
+        retention_ms: i64 [2..=4] = -1,
         topics: Vec<ByTopic<OffsetToCommit>>,
     }
 
     OffsetToCommit {
         partition: i32,
         offset: i64,
+        commit_time_ms: i64 [..=1] = -1,
         leader_epoch: i32 [6..] = -1,
         metadata: Option<String>,
     }

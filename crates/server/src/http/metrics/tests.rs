@@ -47,7 +47,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 52] = [
+const WITH_A_LOG: [(&str, &str); 53] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
