@@ -206,8 +206,20 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Live and dead bytes",
             "bytes",
-            "Deleted records take space until their whole segment can go. `seedlog status` names the topics that need it.",
+            "The leader keeps the dead bytes below the live ones or 16 segments. Held back above 0: see `seedlog status`.",
             {what: f"max(seedlog_{what}_bytes{{NODES}})" for what in ("live", "dead", "held_back")},
+        ),
+        (
+            "Relocated bytes",
+            "Bps",
+            "Old records that the leader stores again. More than the appended bytes for long: the disk is too small.",
+            {"relocated": "max(rate(seedlog_relocated_bytes_total{NODES}[$__rate_interval]))"},
+        ),
+        (
+            "Extents",
+            "short",
+            "Stretches of relocated records. At 25,000, relocation ends and old records hold back disk space.",
+            {"extents": "max(seedlog_extents{NODES})"},
         ),
     ],
     "Consumer groups": [

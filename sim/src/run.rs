@@ -2,8 +2,8 @@
 //! loss; then the whole log is read and checked.
 
 use crate::access;
-use crate::checks;
 use crate::checks::gossip::{self, Nonces, Views};
+use crate::checks::{self, space};
 use crate::histories::Place;
 use crate::history::{Copied, Outcome, Replica, Violation};
 use crate::links::configure;
@@ -245,7 +245,7 @@ impl Site {
         let working = clients.start(plan, world, policies);
         if plan.nodes > 1 {
             drop(madsim::task::spawn(watch(world.clone())));
-        } else if plan.workload.retention_ms_mean > 0 {
+        } else {
             drop(madsim::task::spawn(watch_the_start(world.clone())));
         }
         Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
@@ -306,6 +306,10 @@ impl Site {
         }
         if madsim::time::timeout(CONVERGE, clients.group_catches_up(plan, world)).await.is_err() {
             world.complain("groups", "after heal the group did not commit all records in time");
+        }
+        // The history of a mirror's destination lacks the mirrored topics.
+        if plan.site == 0 && !world.complained() {
+            free_the_space(plan, world, supervisor).await;
         }
     }
 
@@ -383,6 +387,29 @@ async fn see_each_other(world: &World) {
             return world.complain("gossip", format!("node {observer} declares node {missing} dead, although it runs"));
         }
         madsim::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Waits until no disk has more segments than the check `space` allows.
+async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
+    let live_bytes = world.living().iter().map(|place| space::live_bytes(&world.lock().history[*place])).sum();
+    let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
+        Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
+        _ => None,
+    });
+    let (segment_bytes_max, began) = (reconfigured.fold(plan.config.segment_bytes_max, u64::max), now_ns());
+    for machine in supervisor.machines() {
+        let lengths = || {
+            let stores =
+                machine.disk.paths().into_iter().filter(|path| path.extension().is_some_and(|it| it == "store"));
+            stores.filter_map(|path| Some(machine.disk.cached_bytes(&path)?.len() as u64)).collect::<Vec<_>>()
+        };
+        while let Err(what) = space::check(&lengths(), live_bytes, segment_bytes_max) {
+            if now_ns() - began > CONVERGE.as_nanos() as u64 {
+                return world.complain("space", format!("long after heal, node {} {what}", machine.number));
+            }
+            madsim::time::sleep(10 * LOOK_EVERY).await;
+        }
     }
 }
 

@@ -73,6 +73,9 @@ pub struct Inner {
     looked: Floors,
     /// The highest offset that a crashed node had applied. Messages from before the crash may still arrive.
     applied_before: BTreeMap<Place, u64>,
+    /// The most that a node has relocated, in bytes.
+    relocated_bytes: u64,
+    old_topic: Option<&'static str>,
 }
 
 type Floors = BTreeMap<Place, Floor>;
@@ -196,6 +199,8 @@ impl World {
             floors: BTreeMap::new(),
             looked: Floors::new(),
             applied_before: BTreeMap::new(),
+            relocated_bytes: 0,
+            old_topic: plan.old_topic(),
         };
         World(Arc::new(Mutex::new(inner)))
     }
@@ -344,8 +349,24 @@ impl World {
         inner.history.clocks_mislead |= !(all_vote && others_are_right);
     }
 
+    /// Counts the relocations since the last look.
+    fn look_at_relocations(&self) {
+        let Some((_, agent)) = self.leader() else { return };
+        let (monitor, mut inner) = (agent.node().monitor(), self.lock());
+        let (bytes, _) = monitor.relocated();
+        if bytes > inner.relocated_bytes {
+            inner.relocated_bytes = bytes;
+            inner.count("relocated");
+            let old = monitor.topics().into_iter().find(|topic| Some(&*topic.name) == inner.old_topic);
+            if old.is_some_and(|topic| topic.partitions.iter().any(|partition| partition.relocated_bytes > 0)) {
+                inner.count("old_topic_relocated");
+            }
+        }
+    }
+
     /// Notes where each partition starts now.
     pub fn look_at_the_start(&self) {
+        self.look_at_relocations();
         let Inner { agents, history, .. } = &mut *self.lock();
         for place in history.living() {
             let first = agents.values().map(|agent| range(agent, place).0).max();

@@ -13,9 +13,9 @@ import kafka.admin
 from client_aiokafka import blocking
 from common import SECONDS_MAX, Record, cluster, described, new_name
 
-SETTINGS = {"retention.ms": "86400000", "cleanup.policy": "delete"}
-COMPACTED = {"cleanup.policy": "compact"}
-REASON = "seedlog does not compact"
+SETTINGS = {"retention.ms": "86400000", "cleanup.policy": "compact,delete"}
+REFUSED = {"cleanup.policy": "merge"}
+REASON = "expected `delete`, `compact`"
 
 
 def result(futures: dict):
@@ -48,7 +48,7 @@ class Admin(unittest.TestCase):
             )
 
         with self.assertRaisesRegex(Exception, REASON):
-            result(admin.create_topics([confluent.NewTopic(topic, config=COMPACTED)]))
+            result(admin.create_topics([confluent.NewTopic(topic, config=REFUSED)]))
         result(admin.create_topics([confluent.NewTopic(topic)], validate_only=True))
         self.assert_missing(topic)
         result(admin.create_topics([confluent.NewTopic(topic, 1, 3, config=SETTINGS)]))
@@ -60,7 +60,7 @@ class Admin(unittest.TestCase):
             trimmed = result(admin.delete_records([confluent_kafka.TopicPartition(topic, 0, 2)]))
             self.assertEqual(trimmed.low_watermark, 2)
         change("retention.bytes", "1000000")
-        self.assertRaisesRegex(Exception, REASON, change, "cleanup.policy", "compact")
+        self.assertRaisesRegex(Exception, REASON, change, "cleanup.policy", "merge")
         self.assertRaisesRegex(Exception, "seedlog lacks this setting", change, "segment.ms", "1000")
         result(admin.create_partitions([confluent.NewPartitions(topic, 4)]))
         self.assert_topic(topic, 4, 86400000, 1000000)
@@ -71,7 +71,7 @@ class Admin(unittest.TestCase):
     def test_kafka_python(self):
         admin, topic = kafka.admin.KafkaAdminClient(bootstrap_servers=cluster().brokers.split(",")), new_name()
         self.addCleanup(admin.close)
-        self.assertRaisesRegex(Exception, REASON, admin.create_topics, {topic: {"configs": COMPACTED}})
+        self.assertRaisesRegex(Exception, REASON, admin.create_topics, {topic: {"configs": REFUSED}})
         admin.create_topics({topic: {"configs": SETTINGS}})
         configs = admin.describe_configs([kafka.admin.ConfigResource("topic", topic)], config_filter="all")
         self.assertEqual({name: configs["topic"][topic][name]["value"] for name in SETTINGS}, SETTINGS)
@@ -92,7 +92,7 @@ class Admin(unittest.TestCase):
             admin = aiokafka.admin.AIOKafkaAdminClient(bootstrap_servers=cluster().brokers)
             stack.push_async_callback(admin.close)
             await admin.start()
-            refused = await admin.create_topics([aiokafka.admin.NewTopic(topic, 1, 3, topic_configs=COMPACTED)])
+            refused = await admin.create_topics([aiokafka.admin.NewTopic(topic, 1, 3, topic_configs=REFUSED)])
             self.assertIn(REASON, str(refused))
             await admin.create_topics([aiokafka.admin.NewTopic(topic, 1, 3, topic_configs=SETTINGS)])
             [response] = await admin.describe_configs([resources.ConfigResource("topic", topic)])

@@ -14,6 +14,7 @@
 
 mod chunk;
 mod error;
+mod gaps;
 mod manifest;
 mod offsets;
 mod restore;

@@ -15,11 +15,12 @@ pub struct Offsets {
 
 impl Offsets {
     /// The `range` of each partition in `state`, without the empty ones.
-    pub(crate) fn of_each(state: &State, mut range: impl FnMut(&PartitionState) -> Range<u64>) -> Vec<Offsets> {
+    pub(crate) fn of_each(state: &State, range: impl Fn(&PartitionState) -> Range<u64>) -> Vec<(PartitionId, Offsets)> {
         let mut found = Vec::new();
         for topic in state.topics.infos() {
-            let ranges = (0..).zip(topic.partitions.iter().map(&mut range)).filter(|(_, range)| !range.is_empty());
-            found.extend(ranges.map(|(partition, range)| Offsets { topic: topic.name.clone(), partition, range }));
+            for (partition, it) in (0..).zip(&topic.partitions).filter(|(_, it)| !range(it).is_empty()) {
+                found.push((it.id, Offsets { topic: topic.name.clone(), partition, range: range(it) }));
+            }
         }
         found
     }

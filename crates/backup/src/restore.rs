@@ -3,15 +3,14 @@
 use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::manifest::{ChunkInfo, Manifest};
-use crate::offsets::{Offsets, next_offset};
+use crate::offsets::Offsets;
 use crate::target::Target;
 use crate::until::Until;
 use rand::Rng as _;
-use seedlog_log::{
-    Checkpoint, Command, Config, Entry, EntryId, Kind, PartitionId, State, TopicInfo, WriteError, Writer,
-};
+use seedlog_log::{Checkpoint, Config, Entry, TopicInfo, WriteError, Writer};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::Disk;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -61,10 +60,16 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),
         (Some(until), Some(_)) => until.find(target, &chunks).await?,
     };
-    let first = first_needed(target, &chunks[..=at], &last.after.state).await?;
+    let first = first_needed(target, &chunks[..=at], &last.after).await?;
     let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
-    let lacking = Offsets::of_each(&last.after.state, |end| end.first_offset..next_offset(&start.state, end.id));
-    trim_to(&start.state, &mut last);
+    let whole_from: BTreeMap<_, _> = last.after.lacking(&start).into_iter().collect();
+    let lacking =
+        Offsets::of_each(&last.after.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
+    let lacking = lacking.into_iter().map(|(_, offsets)| offsets).collect();
+    if let Some(trim) = last.after.trim_of_lacking(&start) {
+        last.after.apply(&trim).expect("an encoded command decodes");
+        last.entries.push(trim);
+    }
     let end = &last.after.state;
     if let Some(until) = until.filter(|_| end.topics.kept_records() == 0) {
         return Err(until.not_covered("that log would have no records".to_owned()));
@@ -97,41 +102,21 @@ impl Plan<'_> {
     }
 }
 
-/// The number of the first chunk to restore. Earlier chunks have only records that are deleted at `end`, or a gap
+/// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`, or a gap
 /// follows them. Reads a few chunks in a binary search.
-async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &State) -> Result<usize, Error> {
+async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
     let gap = chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index);
     let (mut low, mut high) = (gap.map_or(0, |before| before + 1), chunks.len());
     while high - low > 1 {
         let middle = low.midpoint(high);
         match chunks[middle].read(target).await {
-            Ok(chunk) if !cut_partitions(&chunk.before.state, end).is_empty() => high = middle,
+            Ok(chunk) if !end.lacking(&chunk.before).is_empty() => high = middle,
             // If the restore needs a damaged chunk, the search ends at one, and the next read fails.
             Ok(_) | Err(Error::Damaged { .. } | Error::Missing { .. }) => low = middle,
             Err(error) => return Err(error),
         }
     }
     Ok(low)
-}
-
-/// The partitions that lose records if a log from `start` to `end` is restored, each with the first offset that stays.
-fn cut_partitions(start: &State, end: &State) -> Vec<(PartitionId, u64)> {
-    let starts = end.topics.partitions().map(|partition| (partition, next_offset(start, partition.id)));
-    starts.filter(|(partition, start)| partition.first_offset < *start).map(|(it, start)| (it.id, start)).collect()
-}
-
-/// Adds a trim of the records before `start`. Without it, a node would offer records that are in none of its files.
-fn trim_to(start: &State, last: &mut Chunk) {
-    let trims = cut_partitions(start, &last.after.state);
-    let Some(before) = last.after.last.filter(|_| !trims.is_empty()) else { return };
-    let entry = Entry {
-        id: EntryId { index: before.index + 1, ..before },
-        kind: Kind::Command,
-        time_ms: last.after.state.time_ms,
-        payload: Command::Trim(trims).encode().into(),
-    };
-    last.after.apply(&entry).expect("an encoded command decodes");
-    last.entries.push(entry);
 }
 
 /// Creates a log that begins after `before`.

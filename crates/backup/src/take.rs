@@ -2,8 +2,9 @@
 
 use crate::chunk::{Chunk, NewChunk, decode_checkpoint};
 use crate::error::Error;
-use crate::manifest::{Finished, Manifest, Position};
-use crate::offsets::{Offsets, next_offset};
+use crate::gaps::Gaps;
+use crate::manifest::{Finished, Manifest};
+use crate::offsets::Offsets;
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
@@ -48,7 +49,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     // The first entry is the last one that the backup has. It shows that both belong to the same log.
     let mut answers = Box::pin(client.backup(backup.index.saturating_sub(1)).await?);
     let ended = || Error::Call(seedlog_client::Error::StreamEnded);
-    let BackupResponse { cluster_id, end_index, confirmed, .. } = answers.next().await.ok_or_else(ended)??;
+    let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = answers.next().await.ok_or_else(ended)??;
     check_cluster(&manifest, target, &cluster_id)?;
     if end_index < backup.index {
         return Err(if confirmed { Error::Diverged { backup } } else { Error::Behind { backup, end_index } });
@@ -62,23 +63,27 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         chunk: NewChunk::new(after),
         new_records: 0,
         new_bytes: 0,
-        missed_records: 0,
-        missed: Vec::new(),
+        gaps: Gaps::default(),
     };
     while let Some(answer) = answers.next().await {
-        copy.add(answer?).await?;
+        let answer = answer?;
+        if !answer.checkpoint.is_empty() {
+            (end_index, confirmed) = (answer.end_index, confirmed && answer.confirmed);
+        }
+        copy.add(answer).await?;
         progress(copy.chunk.after.next_index(), end_index);
     }
     if copy.chunk.after.next_index() < end_index {
         return Err(ended());
     }
     copy.finish(confirmed.then_some(began_ms)).await?;
-    let Copy { manifest, chunk, new_records, new_bytes, missed_records, missed, .. } = copy;
+    let Copy { manifest, chunk, new_records, new_bytes, gaps, .. } = copy;
+    let (missed_records, missed) = gaps.missed();
     let topics = chunk.after.state.topics.infos();
     Ok(Taken {
         cluster_id: manifest.cluster_id,
         topics,
-        new_records,
+        new_records: new_records + gaps.filled_records,
         new_bytes,
         missed_records,
         missed,
@@ -127,8 +132,7 @@ struct Copy<'a> {
     chunk: NewChunk,
     new_records: u64,
     new_bytes: u64,
-    missed_records: u64,
-    missed: Vec<Offsets>,
+    gaps: Gaps,
 }
 
 impl Copy<'_> {
@@ -145,12 +149,7 @@ impl Copy<'_> {
                 if start.next_index() <= end.index || start_records < end.records || start.state.time_ms < end.time_ms {
                     return Err(Error::Diverged { backup: end });
                 }
-                // What the log gave up before the first backup is not missed.
-                if end != Position::default() && start_records > end.records {
-                    let had = &self.chunk.after.state;
-                    self.missed.extend(Offsets::of_each(&start.state, |now| next_offset(had, now.id)..now.next_offset));
-                    self.missed_records += start_records - end.records;
-                }
+                self.gaps.add(&self.chunk.after, &start);
                 self.chunk = NewChunk::new(start);
             }
         }
@@ -172,7 +171,8 @@ impl Copy<'_> {
             };
             return if is_same { Ok(()) } else { Err(Error::Diverged { backup: self.manifest.end() }) };
         }
-        self.chunk.add(entry).map_err(|what| Error::Log { what })
+        self.gaps.fill(&self.chunk.add(entry).map_err(|what| Error::Log { what })?);
+        Ok(())
     }
 
     /// Writes the chunk if it has anything new, and begins the next one.

@@ -2,6 +2,7 @@
 
 use crate::chunk::Chunk;
 use crate::error::Error;
+use crate::gaps::Gaps;
 use crate::manifest::{Finished, Manifest};
 use crate::target::Target;
 use seedlog_log::{Append, Checkpoint, Outcome, PartitionId, State, TopicId, TopicInfo};
@@ -48,12 +49,14 @@ pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
             let what = "it does not follow the chunk before it".to_owned();
             return Err(Error::Damaged { file: target.shown(&info.file), what });
         }
+        if chunk.before != end {
+            contents.gaps.add(&end, &chunk.before);
+        }
         contents.add(&chunk);
         end = chunk.after;
     }
     let bytes = chunks.iter().map(|chunk| chunk.bytes).sum();
-    let missed_records =
-        chunks.windows(2).map(|pair| pair[1].before.records.saturating_sub(pair[0].after.records)).sum();
+    let (missed_records, _) = contents.gaps.missed();
     Ok(Verified {
         cluster_id,
         taken_ms,
@@ -70,20 +73,19 @@ struct Contents {
     /// Each topic as it was last seen, and the time of its deletion.
     topics: BTreeMap<TopicId, (TopicInfo, Option<u64>)>,
     records: BTreeMap<PartitionId, Vec<Range<u64>>>,
+    gaps: Gaps,
 }
 
 impl Contents {
     fn add(&mut self, chunk: &Chunk) {
         for (entry, outcome) in chunk.outcomes() {
+            self.gaps.fill(&outcome);
             match outcome {
                 Outcome::Appended { first_offset, count } => {
                     let partition = Append::inspect(&entry.payload).expect("the fold has decoded it").partition;
-                    let (ranges, next) = (self.records.entry(partition).or_default(), first_offset + u64::from(count));
-                    match ranges.last_mut() {
-                        Some(last) if last.end == first_offset => last.end = next,
-                        _ => ranges.push(first_offset..next),
-                    }
+                    self.has(partition, first_offset..first_offset + u64::from(count));
                 }
+                Outcome::Relocated { partition, offsets } => self.has(partition, offsets),
                 // If the topic is gone after this chunk, its last change was its deletion.
                 Outcome::Topic(topic) => {
                     self.topics.insert(topic.id, (*topic, Some(entry.time_ms)));
@@ -94,8 +96,15 @@ impl Contents {
         self.topics.extend(chunk.after.state.topics.infos().into_iter().map(|topic| (topic.id, (topic, None))));
     }
 
+    fn has(&mut self, partition: PartitionId, new: Range<u64>) {
+        let ranges = self.records.entry(partition).or_default();
+        let touched = ranges.partition_point(|it| it.end < new.start)..ranges.partition_point(|it| it.start <= new.end);
+        let joined = ranges[touched.clone()].iter().fold(new, |all, it| all.start.min(it.start)..all.end.max(it.end));
+        ranges.splice(touched, [joined]);
+    }
+
     fn topics(self, end: &State) -> Vec<VerifiedTopic> {
-        let Contents { topics, mut records } = self;
+        let Contents { topics, mut records, .. } = self;
         let verified = topics.into_values().map(|(topic, deleted_ms)| VerifiedTopic {
             id: topic.id,
             is_deleted: end.topics.find(&topic.name) != Some(topic.id),

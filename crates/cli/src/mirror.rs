@@ -27,6 +27,7 @@ const TROUBLE_EVERY: Duration = Duration::from_secs(10);
 Each record keeps its topic, its partition and its offset. The mirror keeps no state of its own: you can stop or
 kill it and start it again on any machine, and no record is copied twice. Other programs cannot write to a copy
 until `seedlog topic set NAME --writable`. Trims, retention and deletions of topics are not copied.
+The committed offsets of consumer groups are copied about once a second, and at the end of --once.
 
 Examples:
   seedlog mirror --from eu-1:8400,eu-2:8400 --addr us-1:8400,us-2:8400

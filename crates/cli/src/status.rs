@@ -75,7 +75,7 @@ pub async fn run(args: Status, format: Output) -> Result<ExitCode, Failure> {
     let (is_well, verdict) = verdict(&members);
     let json = json!({ "is_well": is_well, "verdict": verdict, "members": shown });
     let held = held_back(&members)
-        .map_or_else(String::new, |what| format!("\nSpace is held back: {what}.\nWhat to do: {FREE_SPACE}.\n"));
+        .map_or_else(String::new, |it| format!("\nSpace is held back: {}.\nWhat to do: {}.\n", it.what, it.advice));
     output::result(format, &json, &format!("{verdict}\n\n{}{held}", as_text(&members)))?;
     for warning in members.iter().filter_map(|member| slow_disk(member, &members)) {
         eprintln!("seedlog: {warning}");
@@ -309,22 +309,9 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
     })
 }
 
-/// What to do about [`held_back`].
-const FREE_SPACE: &str = "delete the oldest records with `seedlog topic trim` or `seedlog topic set --max-age`";
-
-/// Says which topics keep the space of deleted records in use, if a member reports this.
-fn held_back(members: &[Member]) -> Option<String> {
-    const NAMES_MAX: usize = 10;
-    let own = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
-    let HeldBack { bytes, topics } = own.filter_map(|own| own.held_back.as_ref()).max_by_key(|held| held.bytes)?;
-    let topics = match topics.len() {
-        0 => "topics that you may not use".to_owned(),
-        1 => format!("the topic {}", topics[0]),
-        2..=NAMES_MAX => format!("the topics {}", topics.join(", ")),
-        all => format!("the topics {} and {} more", topics[..NAMES_MAX].join(", "), all - NAMES_MAX),
-    };
-    let bytes = DecimalBytes(*bytes);
-    Some(format!("deleted records take about {bytes}, because the oldest segment has records of {topics}"))
+/// Only the leader reports this.
+fn held_back(members: &[Member]) -> Option<&HeldBack> {
+    members.iter().filter(|member| member.is_member()).find_map(|member| member.own.as_ref().ok()?.held_back.as_ref())
 }
 
 pub fn as_text(members: &[Member]) -> String {
@@ -351,7 +338,7 @@ fn as_json(member: &Member) -> Value {
     let (listed, own) = (&member.listed, member.own.as_ref().ok());
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
-    let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics });
+    let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
     json!({
         "id": listed.id,
         "name": listed.name,

@@ -65,13 +65,15 @@ impl Client {
         described.group.ok_or(Error::BadAnswer { what: "no group" })
     }
 
-    /// Deletes a group with its committed offsets.
+    /// Deletes a group with its committed offsets, or only its offsets of `topic`.
     ///
     /// # Errors
     /// [`ApiError::GroupRefused`](crate::ApiError::GroupRefused) while the group has members.
-    pub async fn delete_group(&self, group: &str) -> Result<(), Error> {
+    pub async fn delete_group(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
         let call = |mut groups: Groups, request| async move { groups.delete_group(request).await };
-        self.for_groups(DeleteGroupRequest { group: group.to_owned() }, call).await.map(|_| ())
+        self.for_groups(DeleteGroupRequest { group: group.to_owned(), topic: topic.map(str::to_owned) }, call)
+            .await
+            .map(|_| ())
     }
 }
 

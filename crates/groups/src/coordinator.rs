@@ -10,8 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Above this memory, only the members of stored generations may join, with about the size that the log has for them.
+/// Above this memory, a group takes a join only within its share.
 const BYTES_MAX: usize = 16 << 20;
+/// The share of a group is this multiple of its space in the log, plus [`SHARE_BYTES_MIN`]. A new group has none.
+const SHARE: usize = 8;
+const SHARE_BYTES_MIN: usize = 4096;
 
 /// `R` is the caller's way to answer a request.
 pub struct Coordinator<R> {
@@ -69,7 +72,8 @@ impl<R> Coordinator<R> {
             Event::Request(Request::Join(request, client), reply) => {
                 let sent: usize = request.protocols.iter().map(|it| it.name.len() + it.subscription.len()).sum();
                 let is_stored = group.stored.member(&request.member_id).is_some_and(|it| sent <= 4 * it.bytes());
-                if all_bytes > BYTES_MAX && !is_stored {
+                let share = context.log.get(context.name).map_or(0, |it| SHARE * it.reserved_bytes + SHARE_BYTES_MIN);
+                if all_bytes > BYTES_MAX && !is_stored && bytes + sent > share {
                     let reason = format!("the members of all groups take {all_bytes} bytes, the limit is {BYTES_MAX}");
                     context.answer(Some(reply), || Response::join_error(ErrorCode::COORDINATOR_NOT_AVAILABLE, reason));
                 } else {

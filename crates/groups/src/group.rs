@@ -79,7 +79,11 @@ impl<R> Group<R> {
         if self.is_rebalancing || session.joining.is_some() { Err(BadGroup::Rebalancing) } else { Ok(()) }
     }
 
+    /// A heartbeat without a member id only asks whether the group waits for joins.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Duration) -> ErrorCode {
+        if request.member_id.is_empty() && self.is_rebalancing {
+            return ErrorCode::REBALANCE_IN_PROGRESS;
+        }
         let heard = self.hear(&request.member_id, request.instance_id.as_deref(), request.generation, now);
         heard.map_or_else(code_of, |()| ErrorCode::NONE)
     }

@@ -74,6 +74,10 @@ impl<R> Group<R> {
         // If the first response is lost, the group has no member that nobody knows.
         if is_new && client.joins_twice && !is_restarted {
             let member_id = session.member.id;
+            if self.offered_ids.len() >= MEMBERS_MAX {
+                // The member with this id begins again.
+                self.offered_ids.pop_first();
+            }
             self.offered_ids.insert(member_id.clone(), context.now + OFFER_LASTS);
             let error = ErrorCode::MEMBER_ID_REQUIRED;
             return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }));
@@ -98,7 +102,8 @@ impl<R> Group<R> {
         let common: Vec<_> = other.member.protocols.iter().filter(is_common).collect();
         let (own, theirs) = (&member.protocols, &self.protocol_type);
         let reason = format!(
-            "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}"
+            "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}; \
+             give the member one of these"
         );
         Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason))
     }

@@ -43,6 +43,11 @@ pub enum Response {
 }
 
 impl Request {
+    /// Asks whether the group waits for its members to join, and changes nothing. See [`Response::waits_for_joins`].
+    pub fn waits_for_joins(group: &str) -> Request {
+        Request::Heartbeat(HeartbeatRequest { group: group.to_owned(), ..HeartbeatRequest::default() })
+    }
+
     pub fn group(&self) -> &str {
         match self {
             Request::Join(request, _) => &request.group,
@@ -88,6 +93,10 @@ impl Request {
 }
 
 impl Response {
+    pub fn waits_for_joins(&self) -> bool {
+        matches!(self, Response::Heartbeat(answer) if answer.error == ErrorCode::REBALANCE_IN_PROGRESS)
+    }
+
     pub fn error(&self) -> ErrorCode {
         match self {
             Response::Join(response) => response.error,
@@ -152,7 +161,7 @@ fn next<T: Wire>(from: &mut Decoder<'_>) -> Option<T> {
 pub fn code_of(refusal: BadGroup) -> ErrorCode {
     match refusal {
         BadGroup::Unknown => ErrorCode::GROUP_ID_NOT_FOUND,
-        BadGroup::Generation { .. } => ErrorCode::ILLEGAL_GENERATION,
+        BadGroup::Generation { .. } | BadGroup::NewTopic => ErrorCode::ILLEGAL_GENERATION,
         BadGroup::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
         BadGroup::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
         BadGroup::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,

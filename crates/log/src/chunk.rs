@@ -2,8 +2,10 @@
 
 use crate::error::{Damage, ReadError};
 use crate::segment::files::Segment;
-use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader};
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES};
 use crate::segments::Segments;
+use crate::state::batch::Append;
+use crate::state::partition::PartitionId;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 
@@ -24,6 +26,12 @@ impl Chunk {
         chunk.read(segment, position, FRAME_HEADER_BYTES)?;
         let header = FrameHeader::decode(&chunk.bytes, segment.salt, position);
         Ok(header.filter(|header| header.id.index == segment.first_index + u64::from(row)))
+    }
+
+    /// Up to `length` bytes of a store. No checksum is compared.
+    pub fn unchecked(segment: &Segment, position: u64, length: usize) -> Result<Bytes, ReadError> {
+        let mut chunk = Chunk::default();
+        chunk.read(segment, position, length).map(|()| chunk.bytes)
     }
 
     /// The frame of the entry `index`. The caller may go on up to the entry `end`, and wants about `hint` bytes.
@@ -120,4 +128,18 @@ impl Chunk {
         (self.position, self.bytes) = (position, bytes.freeze());
         Ok(())
     }
+}
+
+pub(crate) fn has_record(frame: &Frame, partition: PartitionId, offset: u64) -> bool {
+    frame.header.placement.holds(partition, offset) && Append::decode(&frame.payload).is_ok()
+}
+
+pub(crate) fn lacks_record(segment: &Segment) -> ReadError {
+    ReadError::Damaged(Damage {
+        file: segment.store_path.clone(),
+        position: STORE_HEADER_BYTES,
+        what: "the segment lacks a record that belongs into it",
+        first_index: segment.first_index,
+        next_index: None,
+    })
 }

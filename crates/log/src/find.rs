@@ -2,14 +2,16 @@
 //!
 //! The offset tables name the segment, and the index rows name the entry. A row is only a hint: the frame must have the
 //! partition and the offset. If it does not, the reader rebuilds the rows. A hint never says that a record is missing.
+//! For a relocated record, the fold names the entry: see `relocated.rs`.
 
-use crate::chunk::Chunk;
-use crate::error::{Damage, ReadError};
+use crate::chunk::{Chunk, has_record, lacks_record};
+use crate::error::ReadError;
 use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
-use crate::segment::format::{Frame, FrameHeader, STORE_HEADER_BYTES};
+use crate::segment::format::{Frame, FrameHeader};
 use crate::state::batch::Append;
+use crate::state::extents::Location;
 use crate::state::partition::PartitionId;
 use seedlog_records::Batch;
 use std::ops::Range;
@@ -46,37 +48,57 @@ impl Reader {
     /// the position.
     pub fn batches(
         &self,
-        partition: PartitionId,
+        location: impl Into<Location>,
         from_offset: u64,
         end_offset: u64,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let (mut out, mut bytes, mut offset) = (Vec::new(), 0, from_offset);
+        let stored = |Frame { header: FrameHeader { placement, id, time_ms, .. }, payload }| {
+            let Append { batch, .. } = Append::decode(&payload).expect("the frame was checked when it was read");
+            StoredBatch { first_offset: placement.first_offset, term: id.term, append_time_ms: time_ms, batch }
+        };
+        Ok(self.record_frames(&location.into(), from_offset..end_offset, bytes_max)?.into_iter().map(stored).collect())
+    }
+
+    /// The frames of [`Reader::batches`].
+    pub(crate) fn record_frames(
+        &self,
+        location: &Location,
+        Range { start: mut offset, end: end_offset }: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, ReadError> {
+        let (mut out, mut bytes, partition) = (Vec::new(), 0, location.partition);
         while offset < end_offset {
-            let (mut frames, first) = self.find(partition, offset, |segment, row| {
-                let (segment, chunk) = (segment.clone(), Chunk::default());
-                let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
-                Ok(frames.next(self, offset)?.map(|first| (frames, first)))
-            })?;
-            let mut next = Some(first);
-            while let Some(Frame { header: FrameHeader { placement, id, time_ms, .. }, payload }) = next {
-                bytes += payload.len();
+            let (mut frames, first) = match location.relocated(offset) {
+                Some(extents) => {
+                    let frames = self.relocated(partition, extents, offset..end_offset, bytes_max - bytes)?;
+                    let mut frames = frames.into_iter();
+                    let first = frames.next();
+                    (Source::Relocated(frames), first)
+                }
+                None => self.find(partition, offset, |segment, row| {
+                    let (segment, chunk) = (segment.clone(), Chunk::default());
+                    let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
+                    Ok(frames.next(self, offset)?.map(|first| (Source::InPlace(frames), Some(first))))
+                })?,
+            };
+            let mut next = first;
+            while let Some(frame) = next {
+                let length = frame.payload.len();
+                bytes += length;
                 if !out.is_empty() && bytes > bytes_max {
                     return Ok(out);
                 }
-                let Append { batch, .. } = Append::decode(&payload).map_err(|_| lacks_record(&frames.segment))?;
-                out.push(StoredBatch {
-                    first_offset: placement.first_offset,
-                    term: id.term,
-                    append_time_ms: time_ms,
-                    batch,
-                });
-                offset = placement.next_offset();
+                offset = frame.header.placement.next_offset();
+                out.push(frame);
                 // The next batch is probably as large as this one, and would be read for nothing.
-                if bytes + payload.len() > bytes_max || offset >= end_offset {
+                if bytes + length > bytes_max || offset >= end_offset {
                     return Ok(out);
                 }
-                next = frames.next(self, offset)?;
+                next = match &mut frames {
+                    Source::Relocated(frames) => frames.next(),
+                    Source::InPlace(frames) => frames.next(self, offset)?,
+                };
             }
         }
         Ok(out)
@@ -86,46 +108,67 @@ impl Reader {
     /// or the end of `offsets`. Append times never decrease.
     ///
     /// # Errors
-    /// Damage and I/O errors. They name the file and the position.
-    pub fn offset_at(&self, partition: PartitionId, offsets: Range<u64>, time_ms: u64) -> Result<u64, ReadError> {
-        self.skip_while(partition, offsets, |header| header.time_ms < time_ms)
+    /// As [`Reader::batches`].
+    pub fn offset_at(
+        &self,
+        location: impl Into<Location>,
+        offsets: Range<u64>,
+        time_ms: u64,
+    ) -> Result<u64, ReadError> {
+        self.skip_while(&location.into(), offsets, |header| header.time_ms < time_ms)
     }
 
     /// An offset before which all records of the partition have smaller timestamps than `timestamp_ms`. It is the start
-    /// of the segment that has the first other record. Only segments that began by the entry `index` count.
+    /// of the segment or the extent that has the first other record. Only segments that began by the entry `index` count.
     ///
     /// # Errors
     /// If an offset table can neither be read nor computed.
-    pub fn timestamp_point(&self, partition: PartitionId, index: u64, timestamp_ms: u64) -> Result<u64, ReadError> {
+    pub fn timestamp_point(&self, location: &Location, index: u64, timestamp_ms: u64) -> Result<u64, ReadError> {
+        let (partition, spans) = (location.partition, location.extents.iter().flat_map(|extents| extents.spans()));
+        let earlier = spans.take_while(|(extent, ..)| extent.timestamp_ms_max < timestamp_ms);
+        let by_extents = earlier.last().map_or(0, |(_, offsets, _)| offsets.end);
         self.segments.with_table(|table| {
             let is_before = |offsets: &OffsetTable| offsets.end(partition).timestamp_ms_max < timestamp_ms;
             match self.segments.count_while(table, table.begun_by(index), usize::MAX, is_before)? {
-                0 => Ok(0),
-                before => Ok(self.segments.offset_table(table, before - 1)?.end(partition).next_offset),
+                0 => Ok(by_extents),
+                before => Ok(by_extents.max(self.segments.offset_table(table, before - 1)?.end(partition).next_offset)),
             }
         })
     }
 
-    /// A binary search for the first of `offsets` whose frame does not satisfy `is_before`. Purged records are before it.
+    /// A binary search for the first of `offsets` whose frame does not satisfy `is_before`.
     pub(crate) fn skip_while(
         &self,
-        partition: PartitionId,
+        location: &Location,
         offsets: Range<u64>,
         is_before: impl Fn(&FrameHeader) -> bool,
     ) -> Result<u64, ReadError> {
         // The first offset is the most common answer.
         let (mut low, mut high, mut offset) = (offsets.start, offsets.end, offsets.start);
         while low < high {
-            let holds = |header: &FrameHeader| header.placement.holds(partition, offset);
-            match self.find(partition, offset, |segment, row| Ok(Chunk::header(segment, row)?.filter(holds))) {
-                Ok(header) if is_before(&header) => low = header.placement.next_offset(),
-                Ok(header) => high = header.placement.first_offset,
-                Err(ReadError::Trimmed { .. }) => low = offset + 1,
-                Err(error) => return Err(error),
+            let header = match location.relocated(offset) {
+                Some(extents) => self.relocated(location.partition, extents, offset..offset + 1, 0)?[0].header,
+                None => self.in_place(location.partition, offset)?.0,
+            };
+            match is_before(&header) {
+                true => low = header.placement.next_offset(),
+                false => high = header.placement.first_offset,
             }
             offset = low.midpoint(high);
         }
         Ok(low.min(offsets.end))
+    }
+
+    /// The header of the frame that has appended a record, its segment and its row.
+    pub(crate) fn in_place(
+        &self,
+        partition: PartitionId,
+        offset: u64,
+    ) -> Result<(FrameHeader, Arc<Segment>, u32), ReadError> {
+        self.find(partition, offset, |segment, row| {
+            let header = Chunk::header(segment, row)?.filter(|header| header.placement.holds(partition, offset));
+            Ok(header.map(|header| (header, segment.clone(), row)))
+        })
     }
 
     /// Passes the segment and the row of a record to `read`, which returns `None` if the frame is another one.
@@ -152,16 +195,6 @@ impl Reader {
     }
 }
 
-fn lacks_record(segment: &Segment) -> ReadError {
-    ReadError::Damaged(Damage {
-        file: segment.store_path.clone(),
-        position: STORE_HEADER_BYTES,
-        what: "the segment lacks a record that belongs into it",
-        first_index: segment.first_index,
-        next_index: None,
-    })
-}
-
 /// The last row of the partition that starts at or before `offset`. The binary search steps over the rows of other
 /// partitions, and begins at the end, where tails read.
 fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32> {
@@ -175,6 +208,11 @@ fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32>
         middle = low.midpoint(high);
     }
     found
+}
+
+enum Source {
+    InPlace(Frames),
+    Relocated(std::vec::IntoIter<Frame>),
 }
 
 /// Reads the frames of one partition in one segment, and no bytes of other entries.
@@ -197,7 +235,7 @@ impl Frames {
         let Some(row) = self.run.next() else { return Ok(None) };
         let [index, end] = [row, self.run.end].map(|row| self.segment.first_index + u64::from(row));
         let frame = self.chunk.frame(&reader.segments, &self.segment, index, end, self.bytes_max)?;
-        Ok(frame.header.placement.holds(self.partition, offset).then_some(frame))
+        Ok(Some(frame).filter(|frame| has_record(frame, self.partition, offset)))
     }
 
     fn next_run(&self) -> Option<Range<u32>> {

@@ -63,7 +63,8 @@ impl Reader {
         self.segments.table().next_index()
     }
 
-    /// Offset of the partition's first record that a store still contains. It can be lower than the trim point.
+    /// Offset of the partition's first record whose own entry the log still has. It can be lower than the trim point,
+    /// and higher after a relocation.
     pub fn first_offset_kept(&self, partition: PartitionId) -> u64 {
         self.segments.table().first.state.topics.partition(partition).map_or(0, |before| before.next_offset)
     }

@@ -8,40 +8,41 @@ use crate::error::ReadError;
 use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
 use crate::state::checkpoint::Checkpoint;
+use crate::state::extents::Location;
 use crate::state::partition::PartitionState;
 use crate::state::topics::Topics;
-use std::collections::BTreeSet;
-
-/// Dead entries that stay on the disk, because they share segments with records, or come after such segments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HeldBack {
-    /// An estimate: see [`PartitionState::kept_bytes`].
-    pub bytes: u64,
-    /// The topics with records in the oldest segment, sorted.
-    pub topics: Vec<String>,
-}
+use std::ops::Range;
 
 impl Reader {
-    /// The offset up to which a size limit trims the partition. It is the start of a segment: the oldest one that leaves
-    /// at most `bytes_max` bytes. If that leaves less than half of them, it is the segment before, so that the newest
+    /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest one that leaves
+    /// at most `bytes_max` bytes. If that leaves less than half of them, it is the one before, so that the newest
     /// records do not go when their segment closes.
     ///
     /// # Errors
     /// If an offset table can neither be read nor computed.
-    pub fn size_point(&self, partition: &PartitionState, index: u64, bytes_max: u64) -> Result<u64, ReadError> {
-        let left =
-            |offsets: &OffsetTable| partition.appended_bytes.saturating_sub(offsets.end(partition.id).appended_bytes);
+    pub fn size_point(
+        &self,
+        partition: &PartitionState,
+        location: &Location,
+        index: u64,
+        bytes_max: u64,
+    ) -> Result<u64, ReadError> {
+        let after = |bytes: u64| partition.appended_bytes.saturating_sub(bytes);
+        let left = |offsets: &OffsetTable| after(offsets.end(partition.id).appended_bytes);
+        let goes = |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
+        let spans = location.extents.iter().flat_map(|extents| extents.spans());
+        let by_extents = spans.take_while(|(.., bytes)| goes(bytes)).last().map_or(0, |(_, offsets, _)| offsets.end);
         self.segments.with_table(|table| {
             let begun = table.begun_by(index);
             let too_large = self.segments.count_while(table, begun, 0, |offsets| left(offsets) > bytes_max)?;
             if too_large == 0 {
-                return Ok(0);
+                return Ok(by_extents);
             }
             let mut offsets = self.segments.offset_table(table, too_large.min(begun - 1))?;
             if left(&offsets) < bytes_max.div_ceil(2) {
                 offsets = self.segments.offset_table(table, too_large - 1)?;
             }
-            Ok(offsets.end(partition.id).next_offset)
+            Ok(by_extents.max(offsets.end(partition.id).next_offset))
         })
     }
 
@@ -49,13 +50,18 @@ impl Reader {
     ///
     /// # Errors
     /// If the segment of this entry, or a later one, is damaged. Damage in older segments does not stop the retention.
-    pub fn age_point(&self, partition: &PartitionState, aged_index: u64) -> Result<u64, ReadError> {
+    pub fn age_point(
+        &self,
+        partition: &PartitionState,
+        location: &Location,
+        aged_index: u64,
+    ) -> Result<u64, ReadError> {
         let before_segment = self.segments.with_table(|table| match table.find(aged_index) {
             Some(at) => Ok(self.segments.offset_table(table, at)?.end(partition.id).next_offset),
             None => Ok(0),
         })?;
         let offsets = before_segment.max(partition.first_offset)..partition.next_offset;
-        self.skip_while(partition.id, offsets, |header| header.id.index < aged_index)
+        self.skip_while(location, offsets, |header| header.id.index < aged_index)
     }
 
     /// The newest checkpoint after which the log can start, so that it still has every record of `topics`, and purges
@@ -64,9 +70,13 @@ impl Reader {
     /// # Errors
     /// If a checkpoint can neither be read nor computed from the entries before it.
     pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
-        let can_begin = |offsets: &OffsetTable| !topics.partitions().any(|it| has_records_before(it, offsets));
+        let can_begin = |offsets: &OffsetTable| {
+            topics.partitions().all(|it| topics.first_in_place(it) >= offsets.end(it.id).next_offset)
+        };
+        let upto_index =
+            topics.oldest_extent().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
         self.segments.with_table(|table| {
-            let starts = self.segments.count_while(table, table.begun_by(committed_index), 1, can_begin)?;
+            let starts = self.segments.count_while(table, table.begun_by(upto_index), 1, can_begin)?;
             (starts > 1).then(|| self.segments.checkpoint_for_purge(table, starts - 1)).transpose()
         })
     }
@@ -76,28 +86,4 @@ impl Reader {
         let table = self.segments.table();
         table.segments[..table.begun_by(index)].last().map(|segment| segment.first_index)
     }
-
-    /// `None` unless the dead entries of closed segments take more than `bytes_min` bytes, and more than the records.
-    ///
-    /// # Errors
-    /// If an offset table can neither be read nor computed.
-    pub fn held_back(&self, topics: &Topics, index: u64, bytes_min: u64) -> Result<Option<HeldBack>, ReadError> {
-        let kept = topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add);
-        self.segments.with_table(|table| {
-            let closed = &table.segments[..table.begun_by(index).saturating_sub(1)];
-            let bytes = closed.iter().map(|segment| segment.bytes).sum::<u64>().saturating_sub(kept);
-            if bytes <= kept.max(bytes_min) {
-                return Ok(None);
-            }
-            let second = self.segments.offset_table(table, 1)?;
-            let needing = topics.partitions().filter(|it| has_records_before(it, &second));
-            let names: BTreeSet<&str> = needing.filter_map(|it| Some(&*topics.get(it.topic)?.name)).collect();
-            Ok((!names.is_empty()).then(|| HeldBack { bytes, topics: names.into_iter().map(str::to_owned).collect() }))
-        })
-    }
-}
-
-/// Whether the partition keeps records from before the segment with this table.
-fn has_records_before(partition: &PartitionState, offsets: &OffsetTable) -> bool {
-    partition.first_offset < offsets.end(partition.id).next_offset
 }

@@ -1,9 +1,7 @@
 //! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module: its
 //! log never looks behind the header of a batch.
 
-use crate::{
-    Append, Conditions, DEFAULT_PARTITION, PartitionId, PartitionState, ReadError, Reader, State, StoredBatch,
-};
+use crate::{Append, Conditions, DEFAULT_PARTITION, Location, PartitionState, ReadError, Reader, State, StoredBatch};
 use bytes::Bytes;
 
 /// The value of a record, with its place in the log.
@@ -49,14 +47,14 @@ impl Reader {
     /// As [`Reader::batches`].
     pub fn values(
         &self,
-        partition: PartitionId,
+        location: impl Into<Location>,
         from: u64,
         end: u64,
         count_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<Value>, ReadError> {
         let end = end.min(from.saturating_add(count_max as u64));
-        Ok(values(&self.batches(partition, from, end, bytes_max)?, from)
+        Ok(values(&self.batches(location, from, end, bytes_max)?, from)
             .into_iter()
             .filter(|value| value.offset < end)
             .collect())

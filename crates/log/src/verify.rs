@@ -35,7 +35,7 @@ pub struct LogEnd {
     pub appended_records: u64,
     /// The records that the topics have now.
     pub kept_records: u64,
-    /// The topics after the last entry.
+    /// The topics after the last entry, without the records that this log lacks.
     pub topics: Vec<TopicInfo>,
     /// The append time of the last record, or a later time.
     pub time_ms: u64,
@@ -138,6 +138,9 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
 /// All segments of `checked` were scanned.
 fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
     let after = &checked.segments.last().and_then(|last| last.scanned.as_ref()).expect("it was scanned").after;
+    let mut topics = (*after.state.topics).clone();
+    let lacking = after.lacking(checked.segments[0].before.as_ref().expect("it was scanned"));
+    lacking.into_iter().for_each(|(partition, first_offset)| _ = topics.trim(partition, first_offset));
     let segment = &checked.segments[checked.fold_starts_at()];
     let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
@@ -146,8 +149,8 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
         last: after.last,
         committed_records: committed.after.state.appended_records,
         appended_records: after.state.appended_records,
-        kept_records: after.state.topics.kept_records(),
-        topics: after.state.topics.infos(),
+        kept_records: topics.kept_records(),
+        topics: topics.infos(),
         time_ms: after.state.time_ms,
         membership: after.membership.clone(),
     })

@@ -110,6 +110,11 @@ impl Writer {
         &self.fold.state
     }
 
+    /// See [`Checkpoint::trim_of_lacking`].
+    pub fn trim_of_lacking(&self) -> Option<Entry> {
+        self.fold.trim_of_lacking(&self.segments.table().first)
+    }
+
     /// Index of the last durable entry.
     pub fn synced(&self) -> Option<u64> {
         self.synced
@@ -134,6 +139,7 @@ impl Writer {
         let end = self.end + (BATCH_HEADER_BYTES + frames) as u64;
         let rows = self.active.written() as usize + entries.len();
         let fits = end <= self.config.segment_bytes_max && rows <= self.active.index.rows() as usize;
+        let fits = fits && !entries[0].begins_segment();
         // An empty segment takes a batch of any size if its index has enough rows.
         if fits || (self.active.written() == 0 && rows <= self.active.index.rows() as usize) {
             return Ok(());

@@ -99,7 +99,7 @@ impl Running {
                 Action::Answer(reply, response) => drop(reply.send(response)),
                 Action::Propose { group, change } => self.proposals.push(propose(node.clone(), group, change).boxed()),
                 Action::Removed { group, member, reason } => {
-                    tracing::info!(group, member, "removed a member: {reason}")
+                    tracing::warn!(group, member, "removed a member: {reason}")
                 }
             }
         }

@@ -47,6 +47,9 @@ pub fn found_cluster(
     let config = Config { create: false, salt, owner: founder, ..Config::default() };
     let mut log = seedlog_log::open(disk.clone(), dir, config)?.writer;
 
+    // The node may have got the start of its log from the leader, and not yet the relocations that this start relies on.
+    log.write(log.trim_of_lacking().as_slice())?;
+    log.sync()?;
     let last = log.last();
     let id = EntryId { term: last.map_or(0, |last| last.term) + 1, index: last.map_or(0, |last| last.index + 1) };
     VoteFile::new(disk.clone(), dir, founder).save(&Vote::new(id.term, founder.node_id)).map_err(FoundError::Vote)?;

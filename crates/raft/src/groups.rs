@@ -57,6 +57,12 @@ impl Group<'_> {
         }
     }
 
+    /// Whether the coordinator waits for members to join. The log does not show this. False if no leader answers.
+    pub async fn waits_for_joins(&self) -> bool {
+        let answer = self.coordinate(Request::waits_for_joins(self.name)).await;
+        answer.is_ok_and(|response| response.waits_for_joins())
+    }
+
     /// Commits all offsets or none. `None` removes an offset.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
 use crate::coordinator::Reply;
+use crate::held_back::HeldBack;
 use crate::journal::{EndedCalls, Journal};
 use crate::late_clock::LateClock;
 use crate::membership::own::OwnMembership;
@@ -53,6 +54,7 @@ pub(crate) struct Group {
     pub progress: Progress,
     pub state: SharedState,
     pub freed: watch::Sender<Freed>,
+    pub held_back: watch::Sender<Option<HeldBack>>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
     /// Compares this node's clock with the log's last append time.

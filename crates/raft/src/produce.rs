@@ -13,7 +13,7 @@ use crate::peer::budget::payload_bytes_max;
 use crate::stop::StopReason;
 use crate::storage::disk_space::Full;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, Response, TypeConfig, entry_id, may_use_reserve};
+use crate::types::{Proposal, Response, TypeConfig, entry_id, is_relocation, may_use_reserve};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
@@ -225,19 +225,23 @@ impl Node {
         payload: CheckedBytes,
         memory: OwnedSemaphorePermit,
     ) -> Result<Pending, ProduceError> {
+        let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
+        let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| ProduceError::DiskFull {
+            wanted_bytes,
+            free_bytes,
+            reserve_bytes,
+        };
         let disk_space = if may_use_reserve(command, &payload) {
             None
+        } else if is_relocation(command, &payload) {
+            Some(self.disk_space().reserve_to_free(bytes).await.map_err(full)?)
         } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.monitor().blocked_by_full_disks()
         {
             // The records could not be committed, and a trim would wait behind them.
             return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
         } else {
-            let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
-            let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| {
-                self.disk_full_refusals().send_modify(|count| *count += 1);
-                ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
-            };
-            Some(self.disk_space().reserve(bytes).await.map_err(full)?)
+            let count = |_: &Full| self.disk_full_refusals().send_modify(|count| *count += 1);
+            Some(self.disk_space().reserve(bytes).await.inspect_err(count).map_err(full)?)
         };
         self.check_running()?;
         let (responder, answer) = OneshotResponder::new_pair();

@@ -11,7 +11,7 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, PartitionState, Reader, StoredBatch};
+use seedlog_log::{self as log, EntryId, Location, PartitionState, Reader, StoredBatch};
 use seedlog_runtime::{clock, select};
 use std::ops::Range;
 
@@ -27,31 +27,61 @@ impl Partition {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let mut applied = self.applied()?;
-        if from_offset >= applied.0.next_offset {
-            applied = self.confirmed().await?;
+        if from_offset >= self.applied()?.0.next_offset {
+            self.node.linearize().await?;
         }
-        let (PartitionState { id, first_offset, next_offset, .. }, last) = applied;
-        if !(first_offset..next_offset).contains(&from_offset) {
-            return Err(ReadError::OutOfRange { asked: from_offset, first: first_offset, next: next_offset });
-        }
-        self.node.durable(last).await?;
-        let end_offset = next_offset.min(from_offset.saturating_add(records_max.max(1) as u64));
-        let read = move |reader: &Reader| reader.batches(id, from_offset, end_offset, bytes_max);
-        match self.read_with(read).await {
-            // A trim removed the records after the check above.
-            Err(ReadError::Log(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => {
-                let PartitionState { first_offset, next_offset, .. } = self.applied()?.0;
-                let kept = self.node.log_store().reader().first_offset_kept(self.id);
-                if first_offset.max(kept) <= from_offset {
-                    // The log begins after the deletion of the topic, which this node has not applied yet.
-                    return Err(ReadError::Deleted);
-                }
-                let (first, next) = (first_offset.max(kept), next_offset.max(kept));
-                Err(ReadError::OutOfRange { asked: from_offset, first, next })
+        self.read_located(|&PartitionState { first_offset: first, next_offset: next, .. }, location| {
+            let end_offset = next.min(from_offset.saturating_add(records_max.max(1) as u64));
+            let read = move |reader: &Reader| reader.batches(location.clone(), from_offset, end_offset, bytes_max);
+            (first..next).contains(&from_offset).then_some(read).ok_or(ReadError::OutOfRange {
+                asked: from_offset,
+                first,
+                next,
+            })
+        })
+        .await
+    }
+
+    /// Makes the read that `plan` returns for the applied state.
+    ///
+    /// The segment of a record can be gone although this state has the record. A purge may have run since. Or the log
+    /// begins at a checkpoint from before a restart or from the leader, and this node has not yet applied the trims and
+    /// relocations that made this purge possible. So only a state that the leader confirms can say where a record is.
+    async fn read_located<T, F>(
+        &self,
+        plan: impl Fn(&PartitionState, Location) -> Result<F, ReadError>,
+    ) -> Result<T, ReadError>
+    where
+        T: Send + 'static,
+        F: Fn(&Reader) -> Result<T, log::ReadError> + Clone + Send + 'static,
+    {
+        let (mut now, mut is_confirmed) = (self.located()?, false);
+        loop {
+            let (partition, location, last) = now;
+            let read = plan(&partition, location.clone())?;
+            self.node.durable(last).await?;
+            let gone = match self.read_with(read).await {
+                Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
+                found => return found,
+            };
+            now = self.located()?;
+            let has_moved = (now.0.first_offset, &now.1) != (partition.first_offset, &location);
+            if !has_moved && is_confirmed {
+                return Err(gone.into());
             }
-            records => records,
+            is_confirmed = !has_moved;
+            if is_confirmed {
+                self.node.linearize().await?;
+                now = self.located()?;
+            }
         }
+    }
+
+    /// As [`Partition::applied`], with the places of the records.
+    fn located(&self) -> Result<(PartitionState, Location, Option<EntryId>), ReadError> {
+        let applied = self.node.applied();
+        let topics = &applied.state.topics;
+        Ok((*topics.partition(self.id).ok_or(ReadError::Deleted)?, topics.location(self.id), applied.last))
     }
 
     /// Reads the log. If the read meets damage, waits for the live repair for up to `leader_wait_max`, and reads again.
@@ -86,7 +116,7 @@ impl Partition {
         self.wait_until(|partition| partition.next_offset > offset).await;
     }
 
-    /// The first offset that this node can read, and the offset after the last one. Both are 0 if the topic was
+    /// The first offset in the applied state of this node, and the offset after the last one. Both are 0 if the topic was
     /// deleted.
     pub fn range(&self) -> (u64, u64) {
         self.local_range().unwrap_or_default()
@@ -98,10 +128,7 @@ impl Partition {
     /// If the topic was deleted.
     pub fn local_range(&self) -> Result<(u64, u64), ReadError> {
         let (applied, _) = self.applied()?;
-        // The state of an installed snapshot is older than the trim that caused the snapshot. So its `first_offset` can
-        // lie before the first record on the disk.
-        let kept = self.node.log_store().reader().first_offset_kept(self.id);
-        Ok((applied.first_offset.max(kept.min(applied.next_offset)), applied.next_offset))
+        Ok((applied.first_offset, applied.next_offset))
     }
 
     /// As [`Partition::range`], but confirmed by the leader: it includes all records that were acknowledged before this
@@ -110,8 +137,8 @@ impl Partition {
     /// # Errors
     /// If there is no leader, or no majority answers the leader.
     pub async fn confirmed_range(&self) -> Result<(u64, u64), ReadError> {
-        let (applied, _) = self.confirmed().await?;
-        Ok((applied.first_offset, applied.next_offset))
+        self.node.linearize().await?;
+        self.local_range()
     }
 
     /// The offsets from the first record appended at or after `time_ms` (milliseconds since 1970) to the end of the
@@ -121,10 +148,13 @@ impl Partition {
     /// # Errors
     /// As [`Partition::read`].
     pub async fn offsets_since(&self, time_ms: u64) -> Result<Range<u64>, ReadError> {
-        let (PartitionState { id, first_offset, next_offset, .. }, last) = self.confirmed().await?;
-        self.node.durable(last).await?;
-        let found = self.read_with(move |reader| reader.offset_at(id, first_offset..next_offset, time_ms)).await?;
-        Ok(found..next_offset)
+        self.node.linearize().await?;
+        self.read_located(|&PartitionState { first_offset, next_offset, .. }, location| {
+            Ok(move |reader: &Reader| {
+                Ok(reader.offset_at(location.clone(), first_offset..next_offset, time_ms)?..next_offset)
+            })
+        })
+        .await
     }
 
     /// The offsets to search for the first record whose own timestamp is at least `timestamp_ms`. The range is empty if
@@ -133,21 +163,15 @@ impl Partition {
     /// # Errors
     /// As [`Partition::read`].
     pub async fn offsets_to_search(&self, timestamp_ms: u64) -> Result<Range<u64>, ReadError> {
-        let (PartitionState { id, first_offset, next_offset, timestamp_ms_max, .. }, last) = self.applied()?;
+        let (PartitionState { first_offset, next_offset, timestamp_ms_max, .. }, location, last) = self.located()?;
         let Some(last) = last.filter(|_| timestamp_ms <= timestamp_ms_max) else { return Ok(next_offset..next_offset) };
-        let point = self.read_with(move |reader| reader.timestamp_point(id, last.index, timestamp_ms)).await?;
+        let point = self.read_with(move |reader| reader.timestamp_point(&location, last.index, timestamp_ms)).await?;
         Ok(point.max(first_offset)..next_offset)
     }
 
     /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`.
     pub async fn wait_for_time(&self, offset: u64, time_ms: u64) {
         self.wait_until(|partition| partition.next_offset > offset && partition.last_time_ms >= time_ms).await;
-    }
-
-    /// As [`Partition::applied`], with all entries that were committed before this call.
-    async fn confirmed(&self) -> Result<(PartitionState, Option<EntryId>), ReadError> {
-        self.node.linearize().await?;
-        self.applied()
     }
 }
 

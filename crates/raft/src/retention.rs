@@ -4,7 +4,7 @@
 use crate::node::Node;
 use crate::status::Role;
 use crate::types::Proposal;
-use seedlog_log::{Command, EntryId, PartitionId, PartitionState, ReadError, Reader, Retention};
+use seedlog_log::{Command, EntryId, Location, PartitionId, PartitionState, ReadError, Reader, Retention};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, select};
 use std::collections::BTreeMap;
@@ -96,9 +96,10 @@ async fn expire_groups(node: &Node) {
 }
 
 /// A partition that has records and a limit.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 struct Limited {
     partition: PartitionState,
+    location: Location,
     retention: Retention,
     /// The entries before this index have reached the age limit. 0 without such a limit.
     aged_index: u64,
@@ -111,12 +112,18 @@ fn limited(node: &Node) -> (Option<EntryId>, Vec<Limited>) {
     let applied = node.applied();
     let boundary = applied.last.and_then(|last| node.log_store().reader().last_boundary(last.index));
     let (state, mut limited) = (&applied.state, Vec::new());
-    for topic in state.topics.iter().filter(|topic| !topic.settings.retention.keeps_all()) {
-        let retention = topic.settings.retention;
+    for topic in state.topics.iter().filter(|topic| !topic.settings.limits().keeps_all()) {
+        let retention = topic.settings.limits();
         let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.older_than(retention.age_ms_max) };
         let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
         let with_records = partitions.filter(|partition| partition.kept_records() > 0);
-        limited.extend(with_records.map(|&partition| Limited { partition, retention, aged_index, boundary }));
+        limited.extend(with_records.map(|&partition| Limited {
+            partition,
+            location: state.topics.location(partition.id),
+            retention,
+            aged_index,
+            boundary,
+        }));
     }
     (applied.last, limited)
 }
@@ -124,10 +131,13 @@ fn limited(node: &Node) -> (Option<EntryId>, Vec<Limited>) {
 impl Limited {
     /// The first offset that the limits keep. `index` is the last applied entry.
     fn point(&self, reader: &Reader, index: u64) -> Result<u64, ReadError> {
-        let Limited { partition, retention, aged_index, .. } = self;
-        let by_age = if *aged_index == 0 { 0 } else { reader.age_point(partition, *aged_index)? };
-        let by_size =
-            if retention.bytes_max == 0 { 0 } else { reader.size_point(partition, index, retention.bytes_max)? };
+        let Limited { partition, location, retention, aged_index, .. } = self;
+        let by_age = if *aged_index == 0 { 0 } else { reader.age_point(partition, location, *aged_index)? };
+        let by_size = if retention.bytes_max == 0 {
+            0
+        } else {
+            reader.size_point(partition, location, index, retention.bytes_max)?
+        };
         Ok(by_age.max(by_size))
     }
 }
@@ -144,12 +154,14 @@ async fn apply(node: &Node, checked: &mut BTreeMap<PartitionId, Limited>) -> Res
     }
     node.durable(last).await?;
     let (reader, index) = (node.log_store().reader().clone(), last.map_or(0, |last| last.index));
-    let found: Vec<_> = blocking(move || changed.into_iter().map(|it| (it, it.point(&reader, index))).collect()).await;
+    let found: Vec<_> = blocking(move || changed.into_iter().map(|it| (it.point(&reader, index), it)).collect()).await;
     let (mut points, mut unreadable) = (Vec::new(), Ok(()));
-    for (limited, point) in found {
+    for (point, limited) in found {
         match point {
             Ok(point) if point > limited.partition.first_offset => points.push((limited.partition.id, point)),
             Ok(_) => _ = checked.insert(limited.partition.id, limited),
+            // A relocation has moved the records, and the next check finds them.
+            Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
             // Damage in one partition does not stop the retention of the others.
             Err(error) => unreadable = Err(error),
         }

@@ -11,6 +11,7 @@ use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
 use crate::process::Process;
 use crate::ready;
+use crate::relocation;
 use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready, StartContext};
 use crate::repair::tail_lost::{TailLost, TailLostFile};
@@ -152,6 +153,7 @@ impl Node {
                 progress: storage.progress,
                 state: storage.state,
                 freed,
+                held_back: watch::channel(None).0,
                 disk_full_refusals: watch::channel(0).0,
                 late_clock: LateClock::default(),
                 late_majority: LateClock::default(),
@@ -176,6 +178,7 @@ impl Node {
 
 fn spawn_tasks(node: &Node) {
     drop(spawn(retention::follow(node.clone())));
+    spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
     drop(spawn(handover::follow_disk_space(node.clone())));
     drop(spawn(handover::follow_damage(node.clone())));
     drop(spawn(handover::follow_stalled_disk(node.clone())));

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::partition::Partition;
 use rand::Rng as _;
 use seedlog_log::{
-    Command, HeldBack, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
+    Command, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
 };
 use seedlog_runtime::clock;
 use std::sync::Arc;
@@ -76,12 +76,12 @@ impl Topics {
     /// # Errors
     /// The refusal that the log would give.
     pub fn dry_run(&self, name: &str, existing: Option<TopicId>, change: TopicChange) -> Result<(), Refusal> {
-        let state = self.node.applied().state.clone();
+        let mut state = self.node.applied().state.clone();
         let command = match existing {
             Some(topic) => Command::SetTopic { topic, change },
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
-        state.dry_run(command).map(drop)
+        state.try_out(command).map(drop)
     }
 
     /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not hand
@@ -166,13 +166,13 @@ impl Monitor {
         self.node.applied().state.ages.counted_ms()
     }
 
+    /// The length of the frames of all records. After a trim, this is an estimate.
+    pub fn live_bytes(&self) -> u64 {
+        self.node.applied().state.topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
+    }
+
     /// How many producers the log remembers.
     pub fn producers(&self) -> usize {
         self.node.applied().state.producers.len()
-    }
-
-    /// Set if dead entries take more than two segments, and more than the records.
-    pub fn held_back(&self) -> Option<HeldBack> {
-        self.node.freed().borrow().held_back.clone()
     }
 }

@@ -14,16 +14,21 @@ impl Partition {
     /// # Errors
     /// If the trim was not committed, the topic was deleted, or the node stopped before it freed the space.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, TrimError> {
-        let first_offset = match self.node.submit_command(Command::Trim(vec![(self.id, first_offset)])).await? {
-            Outcome::Trimmed(points) if points.len() == 1 => points[0].ok_or(Refusal::UnknownTopic.into()),
-            other => Err(ProduceError::unexpected(&other)),
-        }?;
+        // Trims may use the reserve of a full disk, so one that deletes nothing writes nothing.
+        let is_done = first_offset <= self.range().0;
+        let first_offset = match if is_done { self.confirmed_range().await.ok() } else { None } {
+            Some((first_offset, _)) => first_offset,
+            None => match self.node.submit_command(Command::Trim(vec![(self.id, first_offset)])).await? {
+                Outcome::Trimmed(points) if points.len() == 1 => points[0].ok_or(Refusal::UnknownTopic.into()),
+                other => Err(ProduceError::unexpected(&other)),
+            }?,
+        };
         self.wait_until(|partition| partition.first_offset >= first_offset).await;
         let (deleted_end, mut freed) = (self.node.applied().state.deleted_end, self.node.freed().subscribe());
         select! {
             reason = self.node.stopped() => Err(TrimError::Stopped(reason)),
             // The channel closes only when the node stops.
-            _ = freed.wait_for(|freed| freed.deleted_end >= deleted_end) => Ok(first_offset),
+            _ = freed.wait_for(|freed| freed.end >= deleted_end) => Ok(first_offset),
         }
     }
 

@@ -5,7 +5,7 @@ use crate::storage::reserved::Reserved;
 use bytes::Bytes;
 use openraft::entry::RaftEntry as _;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
-use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Entry, EntryId, FeatureLevel, Kind, Outcome};
+use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Command, Entry, EntryId, FeatureLevel, Kind, Outcome};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -83,7 +83,13 @@ impl fmt::Display for Proposal {
 /// Whether an entry needs neither free memory nor free disk space. The reserve of the disk exists so that an operator
 /// can delete records on a full disk. Nothing that a producer or a reader causes may use it.
 pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
-    command && !seedlog_log::Command::decode(payload).is_ok_and(|command| command.comes_from_clients())
+    let is_bounded = |command: Command| command.comes_from_clients() || matches!(command, Command::Relocate(_));
+    command && !Command::decode(payload).is_ok_and(is_bounded)
+}
+
+/// A relocation needs memory as records do. It may use three quarters of the reserve, because it frees space.
+pub fn is_relocation(command: bool, payload: &[u8]) -> bool {
+    command && matches!(Command::decode(payload), Ok(Command::Relocate(_)))
 }
 
 /// The result of an applied entry.

@@ -26,7 +26,7 @@ const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str
 }
 
 /// All points.
-pub const POINTS: [Point; 12] = [
+pub const POINTS: [Point; 14] = [
     alone("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     alone("early_seal", 600, "the writer seals its last batch although the log is busy"),
     alone("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -34,6 +34,8 @@ pub const POINTS: [Point; 12] = [
     alone("tail_forgotten", 1_000, "entries are read back from the disk although they were just written"),
     alone("few_records", 600, "a read gives one record although it may give more"),
     alone("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
+    alone("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
+    alone("small_relocation", 600, "a relocation entry has only one batch"),
     in_a_cluster("few_entries", 600, "a follower is sent one entry at a time"),
     in_a_cluster("append_ended", 30, "a follower ends the stream of appends, and the leader begins another"),
     in_a_cluster("autopilot_hesitates", 600, "the leader leaves a change of the membership for later"),

@@ -43,7 +43,7 @@ async fn send(
     from_index: u64,
     answers: &mpsc::Sender<Result<BackupResponse, ApiError>>,
 ) -> Result<(), ApiError> {
-    let (end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
+    let (mut end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
     let cluster_id = shown_cluster_id(service.cluster_id());
     let mut answer = BackupResponse { cluster_id, end_index, confirmed, ..BackupResponse::default() };
     let mut next = from_index;
@@ -54,6 +54,10 @@ async fn send(
         match part {
             BackupPart::Start(start) => {
                 next = start.next_index();
+                // The purge relied on relocations, which may come after the end so far.
+                (end_index, answer.confirmed) =
+                    node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
+                answer.end_index = end_index;
                 let checkpoint = CheckedBytes::from(start.encode());
                 (answer.checkpoint_crc, answer.checkpoint) = (checkpoint.crc(), checkpoint.into_bytes());
             }

@@ -102,13 +102,8 @@ fn findings(node: &Monitor) -> Vec<Finding> {
     found
 }
 
-fn held_back(HeldBack { bytes, topics }: HeldBack) -> Finding {
-    let what = format!(
-        "deleted records still take {} MiB, because the oldest segment also has records of these topics: {}",
-        bytes >> 20,
-        topics.join(", ")
-    );
-    finding("SPACE_HELD_BACK", Certainty::Certain, what, "trim these topics, or give them a retention")
+fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
+    finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
 }
 
 fn unready(why: &Unready) -> Finding {

@@ -118,6 +118,7 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
             bad @ (BadGroup::Generation { .. }
             | BadGroup::UnknownMember
             | BadGroup::FencedInstance
+            | BadGroup::NewTopic
             | BadGroup::Rebalancing),
         ) => ApiError::StaleMember { name, what: bad.to_string() },
         Refusal::Group(bad) => ApiError::GroupRefused { name, what: bad.to_string() },

@@ -20,6 +20,7 @@ mod groups;
 mod grpc;
 #[cfg(not(madsim))]
 mod health;
+mod held_back;
 #[cfg(feature = "http")]
 pub mod http;
 mod kafka;

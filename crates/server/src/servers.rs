@@ -2,7 +2,7 @@
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{GetServersResponse, HeldBack, Role, Server};
+use seedlog_api::v1::{GetServersResponse, Role, Server};
 use seedlog_raft::{Status, SyncLatency, Unready};
 use std::time::Duration;
 
@@ -54,13 +54,6 @@ impl Service {
             }
         }
         Ok(GetServersResponse { servers, non_members })
-    }
-
-    /// The space of deleted records that other records keep in use, with the topics that the caller may see.
-    pub(crate) fn held_back(&self) -> Option<HeldBack> {
-        let held = self.monitor().held_back()?;
-        let topics = held.topics.into_iter().filter(|topic| self.may_see(topic)).collect();
-        Some(HeldBack { bytes: held.bytes, topics })
     }
 
     /// A list that tells nothing about the cluster: it names this server's address as that of the leader.

@@ -16,7 +16,7 @@ impl Service {
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
-        let created = self.open(Action::Admin, &request.topic)?.create(change(request.settings)).await?;
+        let created = self.open(Action::Admin, &request.topic)?.create(change(request.settings)?).await?;
         Ok(CreateTopicResponse { topic: Some(shown(created)) })
     }
 
@@ -26,7 +26,15 @@ impl Service {
         let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
         // The list can be large, so no call holds it while waiting for the disk.
         let topics = self.open_list().await?.into_iter().map(shown).collect();
-        Ok(ListTopicsResponse { topics, segments: u32::try_from(disk.segments).unwrap_or(u32::MAX), bytes: disk.bytes })
+        let (segments, (relocated_bytes, _)) =
+            (u32::try_from(disk.segments).unwrap_or(u32::MAX), self.monitor().relocated());
+        Ok(ListTopicsResponse {
+            topics,
+            segments,
+            bytes: disk.bytes,
+            live_bytes: self.monitor().live_bytes(),
+            relocated_bytes,
+        })
     }
 
     /// # Errors
@@ -62,7 +70,8 @@ impl Service {
     /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
     pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
         let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
-        let set = topic.set(change(request.change)).await.map_err(|error| self.produce_error(error, &request.topic))?;
+        let set =
+            topic.set(change(request.change)?).await.map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(SetTopicResponse { topic: Some(shown(set)) })
     }
 
@@ -106,10 +115,12 @@ impl Service {
     }
 }
 
-fn change(given: Option<TopicChange>) -> seedlog_log::TopicChange {
-    let TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of } =
+fn change(given: Option<TopicChange>) -> Result<seedlog_log::TopicChange, ApiError> {
+    let TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy } =
         given.unwrap_or_default();
-    seedlog_log::TopicChange {
+    let cleanup =
+        cleanup_policy.map(|name| name.parse()).transpose().map_err(|what| ApiError::TopicRefused { what })?;
+    Ok(seedlog_log::TopicChange {
         partitions,
         bytes_max,
         age_ms_max,
@@ -117,15 +128,17 @@ fn change(given: Option<TopicChange>) -> seedlog_log::TopicChange {
         token_required,
         mirror_of,
         shows_append_time: None,
-    }
+        cleanup,
+    })
 }
 
 fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
-    let Settings { retention, fence, mirror_of, .. } = settings;
+    let Settings { retention, fence, mirror_of, cleanup, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,
         bytes: partition.kept_bytes,
+        relocated_bytes: partition.relocated_bytes,
         last_time_ms: i64::try_from(partition.last_time_ms).unwrap_or(i64::MAX),
     });
     Topic {
@@ -135,5 +148,6 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         retention: Some(Retention { bytes_max: retention.bytes_max, age_ms_max: retention.age_ms_max }),
         fencing: Some(Fencing { token: fence.token, required: fence.required }),
         mirror_of,
+        cleanup_policy: cleanup.name().to_owned(),
     }
 }

@@ -18,6 +18,7 @@ pub mod readiness;
 mod recovery;
 mod retention;
 pub mod served;
+pub mod space;
 pub mod stalled_disk;
 pub mod steps;
 mod topics;
@@ -27,7 +28,7 @@ use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 22] = [
+pub const ALL: [(&str, Check); 23] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -36,6 +37,7 @@ pub const ALL: [(&str, Check); 22] = [
     ("prefix", prefix::check),
     ("linearizable", linearizable::check),
     ("retention", retention::check),
+    ("space", noticed),
     ("log time", log_time::check),
     ("in order", in_order::check),
     ("raft", noticed),
@@ -70,7 +72,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 }
 
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`peace`], [`served`], [`stalled_disk`], [`steps`],
-/// [`readiness`], [`groups`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
+/// [`readiness`], [`groups`], [`space`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
 /// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())

@@ -10,7 +10,9 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 58] = [
+const RARE: [&str; 60] = [
+    "relocated",
+    "old_topic_relocated",
     "member_died",
     "member_left",
     "member_stalled",

@@ -2,7 +2,7 @@
 //! seldom gives a fault with several steps the sound cluster that the fault needs, and never gives the checks of a
 //! bound many undisturbed seconds.
 //!
-//! The focuses take turns, so that any 20 seeds in a row have all of them.
+//! The focuses take turns, so that any 25 seeds in a row have all of them.
 
 use super::draw::draw;
 use super::expand::RESERVE_BYTES;
@@ -13,8 +13,8 @@ use seedlog_runtime::rng::keyed;
 
 type Focus = fn(&mut Plan, &mut ChaCha12Rng);
 
-const OF_A_NODE: [Focus; 4] = [aging_records, filling_disk, failing_purge, slow_node];
-const OF_A_CLUSTER: [Focus; 8] = [
+const OF_A_NODE: [Focus; 5] = [aging_records, filling_disk, failing_purge, slow_node, old_topic];
+const OF_A_CLUSTER: [Focus; 9] = [
     stalled_leader,
     lost_entries,
     former_leaders,
@@ -23,6 +23,7 @@ const OF_A_CLUSTER: [Focus; 8] = [
     full_leader,
     stalled_follower,
     aging_records,
+    old_topic,
 ];
 
 /// The cluster has formed by then.
@@ -176,6 +177,24 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.then(Target::Leader, Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(1_500) }, 2_000);
     for to in [2, 1].into_iter().take(plan.nodes as usize - 1) {
         plan.then(Target::Leader, Fault::LeaderTransfer { to }, 2_500);
+    }
+}
+
+/// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate. The machines lose
+/// power right after a purge, and start with a state that has not yet applied the relocation.
+fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    plan.small_segments();
+    plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
+    plan.buggify.retain(|it| it.point != "early_relocation");
+    let workload = &mut plan.workload;
+    (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 8 << 10, 40);
+    (workload.record_bytes_max, workload.backup_ms_mean) = (1 << 10, 2_000);
+    plan.trouble_ms = FORMED_MS;
+    for _ in 0..3 {
+        let (point, power_seed, node) = (Point::StartRename, Some(rng.random()), plan.any_node(rng));
+        let loss = Fault::CrashAtPoint { point, skip: 0, at: At::After, power_seed, within_ms: 1_500, down_ms: 1 };
+        plan.then(node, Fault::SlowDisk { for_ms: 2_000, step_ms_max: 20, power_seed: None }, 0);
+        plan.then(node, loss, 2_500);
     }
 }
 

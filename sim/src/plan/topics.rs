@@ -23,6 +23,8 @@ pub struct Topics {
     pub life_ms_mean: u64,
     /// Whether a client copies a topic into the busy partition.
     pub copier: bool,
+    /// Whether a topic gets few records and is never trimmed; see [`Plan::old_topic`].
+    pub has_old: bool,
 }
 
 pub(super) fn draw(seed: u64) -> Topics {
@@ -32,7 +34,8 @@ pub(super) fn draw(seed: u64) -> Topics {
     let life_ms_mean = if rng.random_bool(0.6) { rng.random_range(500..=5_000) } else { 0 };
     // The busy partition stays, so that the checks see its records at the end.
     let staying = partitions.iter().sum::<u32>() - if life_ms_mean > 0 { *last } else { 0 };
-    Topics { partitions, busy: rng.random_range(0..=staying as usize), life_ms_mean, copier: rng.random_bool(0.3) }
+    let (busy, copier) = (rng.random_range(0..=staying as usize), rng.random_bool(0.3));
+    Topics { partitions, busy, life_ms_mean, copier, has_old: rng.random_bool(0.5) }
 }
 
 impl Plan {
@@ -56,6 +59,12 @@ impl Plan {
     /// Whether the topic is deleted and created again.
     pub fn deletes(&self, topic: &str) -> bool {
         self.topics.life_ms_mean > 0 && self.topics()[1..].last().is_some_and(|(last, _)| *last == topic)
+    }
+
+    /// The topic whose records only relocation can get out of an old segment: the first that stays and is not busy.
+    pub fn old_topic(&self) -> Option<&'static str> {
+        let mut names = self.topics().into_iter().map(|(name, _)| name);
+        names.find(|name| self.topics.has_old && *name != self.busy().0 && !self.deletes(name))
     }
 
     /// The topic that the groups read: one that stays, and if possible has several partitions and the busy one.

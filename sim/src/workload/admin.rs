@@ -28,7 +28,7 @@ pub async fn trims(plan: Plan, world: World) {
             };
             noted(&world, place, first_offset, asked)
         };
-        if join_all(trim_points(&world, &mut rng).into_iter().map(trim)).await.contains(&false) {
+        if join_all(trim_points(&plan, &world, &mut rng).into_iter().map(trim)).await.contains(&false) {
             caller.failed();
         }
     }
@@ -36,14 +36,15 @@ pub async fn trims(plan: Plan, world: World) {
 
 /// Chooses an offset of the busy partition. The other partitions lose what they got before this record, because a
 /// segment goes only if no partition needs it. Now and then one partition keeps its records.
-fn trim_points(world: &World, rng: &mut ChaCha12Rng) -> Vec<(Place, u64)> {
+fn trim_points(plan: &Plan, world: &World, rng: &mut ChaCha12Rng) -> Vec<(Place, u64)> {
     let Some(busy) = world.busy() else { return Vec::new() };
     let histories = &world.lock().history;
     let acked = histories[busy].acked_next_offset();
     let offset = if rng.random_bool(0.1) { acked + rng.random_range(0..1_000) } else { rng.random_range(0..=acked) };
     let kept = histories[busy].acked().filter(|(first, _)| *first >= offset);
     let since_ns = kept.map(|(_, produce)| produce.called_ns).min().unwrap_or(u64::MAX);
-    let others = histories.living().into_iter().filter(|place| *place != busy).filter_map(|place| {
+    let is_trimmed = |place: &Place| *place != busy && plan.old_topic() != Some(place.topic);
+    let others = histories.living().into_iter().filter(is_trimmed).filter_map(|place| {
         let history = &histories[place];
         let kept = history.acked().filter(|(_, produce)| produce.called_ns >= since_ns);
         let offset = kept.map(|(first, _)| first).min().unwrap_or_else(|| history.acked_next_offset());
@@ -87,7 +88,7 @@ pub(super) async fn noted(
 pub async fn retention(maker: Maker) {
     let (plan, world, place) = (&maker.plan, &maker.world, maker.place);
     let places = world.lock().history.places_of(place.topic_id);
-    if plan.workload.retention_ms_mean == 0 {
+    if plan.workload.retention_ms_mean == 0 || plan.old_topic() == Some(place.topic) {
         return;
     }
     let mut rng = keyed(plan.seed, &["retention".into()]);

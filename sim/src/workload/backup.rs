@@ -160,14 +160,15 @@ async fn restore(mut target: Target, disk: SimDisk, world: World) -> Result<(), 
     world.lock().history.lists.push((owner.to_owned(), list.collect()));
     blocking(move || {
         let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
-        let reader = log.map_err(|error| error.to_string())?.reader;
+        let seedlog_log::Opened { reader, writer, .. } = log.map_err(|error| error.to_string())?;
         for place in world.living() {
             let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
                 continue;
             };
             let mut records: Vec<Copied> = Vec::new();
             while first_offset + (records.len() as u64) < end {
-                let read = reader.values(id, first_offset + records.len() as u64, end, 256, 1 << 20);
+                let (location, from) = (writer.state().topics.location(id), first_offset + records.len() as u64);
+                let read = reader.values(location, from, end, 256, 1 << 20);
                 for record in read.map_err(|error| error.to_string())? {
                     records.push(Copied::new(record));
                 }

@@ -153,7 +153,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         "GetOffsets" => groups.get_offsets(GetOffsetsRequest { group, ..Default::default() }).await.map(drop),
         "CommitOffsets" => groups.commit_offsets(CommitOffsetsRequest { group, ..Default::default() }).await.map(drop),
         "DescribeGroup" => groups.describe_group(DescribeGroupRequest { group }).await.map(drop),
-        "DeleteGroup" => groups.delete_group(DeleteGroupRequest { group }).await.map(drop),
+        "DeleteGroup" => groups.delete_group(DeleteGroupRequest { group, topic: None }).await.map(drop),
         "Coordinate" => RaftClient::new(channel).coordinate(CoordinateRequest::default()).await.map(drop),
         "Produce" => log.produce(stolen()).await.map(drop),
         "ProduceStream" => {

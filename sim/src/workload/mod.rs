@@ -163,6 +163,7 @@ const RESUMERS: u32 = 560;
 const COPIER: u32 = 570;
 const BY_NAME: u32 = 580;
 const CLUSTER_CONSUMERS: u32 = 600;
+const OLD_TOPIC: u32 = 750;
 const LATE: u32 = 800;
 const SLOW_TAILS: u32 = 820;
 const REFUSED_WRITERS: u32 = 830;
@@ -335,6 +336,13 @@ impl Clients {
         for (topic, partitions) in plan.topics() {
             writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
             writing.push(self.admin.spawn(post(ADMIN, (topic, 0)).write(admin::retention)));
+        }
+        let old: Vec<_> = plan.partitions().into_iter().filter(|(topic, _)| plan.old_topic() == Some(topic)).collect();
+        for (client, partition) in (OLD_TOPIC..).zip(&old) {
+            writing.push(self.admin.spawn(post(client, *partition).write(|maker| Producer::new(maker).unary())));
+        }
+        for (client, partition) in (OLD_TOPIC + 10..).zip(old.iter().cycle().take(plan.nodes as usize)) {
+            reading.push(self.admin.spawn(post(client, *partition).read(asker::ask)));
         }
         if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
             writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));

@@ -85,7 +85,8 @@ impl Maker {
     }
 
     pub async fn pause(&mut self) {
-        madsim::time::sleep(pause(self.plan.workload.pause_ms_mean, &mut self.rng)).await;
+        let times = if self.plan.old_topic() == Some(self.place.topic) { 16 } else { 1 };
+        madsim::time::sleep(pause(times * self.plan.workload.pause_ms_mean, &mut self.rng)).await;
     }
 
     pub async fn back_off(&mut self) {
@@ -187,7 +188,7 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
         Err(error) if error.outcome() == Certainty::NotWritten => Outcome::Refused,
         Err(_) => Outcome::Unknown,
     };
-    world.lock().trace.event(now_ns(), format!("producer {client} call {call}: {answer:?}"));
+    world.event(format!("producer {client} call {call}: {answer:?}"));
     let (place, count) = (call.place, world.lock().history[call].values.len());
     match answer {
         Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {

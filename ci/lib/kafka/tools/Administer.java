@@ -28,8 +28,8 @@ class Administer {
             admin.incrementalAlterConfigs(Map.of(resource, set("retention.bytes", "1000000"))).all().get();
             var config = admin.describeConfigs(List.of(resource)).all().get().get(resource);
             for (var name : List.of("retention.ms", "retention.bytes")) show(name, config.get(name).value());
-            var compaction = Map.of(resource, set("cleanup.policy", "compact"));
-            refused("compaction", () -> admin.incrementalAlterConfigs(compaction).all().get());
+            var unknown = Map.of(resource, set("cleanup.policy", "merge"));
+            refused("merge", () -> admin.incrementalAlterConfigs(unknown).all().get());
 
             for (long time = 0; time < 10_000; time += 1000) {
                 producer.send(new ProducerRecord<>(topic, 0, time, "key", "value")).get();

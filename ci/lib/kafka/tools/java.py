@@ -25,7 +25,7 @@ class Java(Case):
 
     def test_the_admin_client_creates_changes_trims_and_deletes_a_topic(self):
         wanted = """nodes: 3, listed: true, created again: TopicExistsException, partitions: 5, replicas: 3,
-            retention.ms: 3600000, retention.bytes: 1000000, compaction: InvalidConfigurationException,
+            retention.ms: 3600000, retention.bytes: 1000000, merge: InvalidConfigurationException,
             offset: 3, offset: 7, offset: 10, has bytes: true, deleted: UnknownTopicOrPartitionException,
             transactions: TransactionalIdAuthorizationException"""
         found = run(*JAVA, "Administer", cluster().brokers, new_name())

@@ -79,6 +79,10 @@ pub struct Bench {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=BATCH_MAX))]
     pub batch: Option<u32>,
 
+    /// Make calls for at most this many records a second [default: as many as the node takes]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub rate: Option<u32>,
+
     /// How long to measure
     #[arg(long, value_name = "SECS", default_value = "10", value_parser = positive_seconds)]
     pub duration: Duration,

@@ -15,6 +15,8 @@ pub struct Budget {
     started: Instant,
     deadline: Option<Instant>,
     calls_left: AtomicU64,
+    /// The time between two calls, and the number of calls that have got their time.
+    pace: Option<(Duration, AtomicU64)>,
     records_done: AtomicU64,
 }
 
@@ -26,11 +28,28 @@ impl Budget {
             Until::Elapsed(duration) => (Some(started + duration), u64::MAX),
             Until::Records(records) => (None, records.div_ceil(u64::from(records_a_call))),
         };
-        Budget { started, deadline, calls_left: AtomicU64::new(calls), records_done: AtomicU64::new(0) }
+        Budget { started, deadline, calls_left: AtomicU64::new(calls), pace: None, records_done: AtomicU64::new(0) }
     }
 
-    /// Whether one more call may be made. After the first `false` the answer stays `false`.
-    pub fn take(&self) -> bool {
+    /// Spreads the calls evenly.
+    pub fn paced(self, between_calls: Option<Duration>) -> Budget {
+        Budget { pace: between_calls.map(|between| (between, AtomicU64::new(0))), ..self }
+    }
+
+    /// Waits for the time of the next call, and returns whether it may be made.
+    pub async fn next(&self) -> bool {
+        if let Some((between, calls)) = &self.pace {
+            let due = self.started + between.mul_f64(calls.fetch_add(1, Ordering::Relaxed) as f64);
+            let due = self.deadline.map_or(due, |deadline| due.min(deadline));
+            while clock::now() < due && self.calls_left.load(Ordering::Relaxed) > 0 {
+                clock::sleep_until(due.min(clock::now() + super::TICK)).await;
+            }
+        }
+        self.take()
+    }
+
+    /// After the first `false` the answer stays `false`.
+    fn take(&self) -> bool {
         if self.deadline.is_some_and(|deadline| clock::now() >= deadline) {
             return false;
         }

@@ -72,7 +72,7 @@ where
 
 async fn unary(client: Client, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
-    while budget.take() {
+    while budget.next().await {
         let made = clock::now();
         client.produce(vec![record.clone()]).await?;
         recorder.call(made.elapsed(), 1, record.value.len() as u64);
@@ -83,7 +83,7 @@ async fn unary(client: Client, record: Record, budget: Arc<Budget>) -> Result<Re
 
 async fn caller(cluster: Cluster, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
-    while budget.take() {
+    while budget.next().await {
         let made = clock::now();
         cluster.produce(record.clone()).await?;
         recorder.call(made.elapsed(), 1, record.value.len() as u64);
@@ -100,7 +100,7 @@ async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<B
         let (record, budget) = (record.clone(), budget.clone());
         async move {
             while let Ok(permit) = window.clone().acquire_owned().await
-                && budget.take()
+                && budget.next().await
             {
                 let called = clock::now();
                 let delivery = producer.send(record.clone()).await?;
@@ -138,7 +138,7 @@ async fn stream(
         async move {
             let mut partition = 0;
             while let Ok(permit) = window.clone().acquire_owned().await
-                && budget.take()
+                && budget.next().await
                 && made.send((clock::now(), permit)).is_ok()
             {
                 sender.set_partition(partition);
@@ -174,7 +174,7 @@ async fn tail(
         let mut tail = client.partition(number).consume_stream(Start::Offset(partition.first_offset)).await?;
         let mut left = partition.next_offset - partition.first_offset;
         while left > 0 {
-            if !budget.take() {
+            if !budget.next().await {
                 return Ok(recorder);
             }
             let made = clock::now();

@@ -110,7 +110,7 @@ async fn measure(
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
-    let mut driver = Driver { clients, addr, shape, signals };
+    let mut driver = Driver { clients, addr, shape, signals, rate: None };
     let until = args.count.map_or(Until::Elapsed(args.duration), Until::Records);
 
     match shape.mode {
@@ -120,6 +120,7 @@ async fn measure(
             driver.load("trying", Until::Records(1)).await?;
         }
     }
+    driver.rate = args.rate;
     let warm_up = driver.load("warming up", Until::Elapsed(args.warm_up)).await?;
     if warm_up.interrupted {
         return Err(nothing_measured());
@@ -152,6 +153,8 @@ struct Driver {
     addr: String,
     shape: Shape,
     signals: Signals,
+    /// The most records a second.
+    rate: Option<u32>,
 }
 
 struct Done {
@@ -163,7 +166,8 @@ struct Done {
 impl Driver {
     /// Makes calls and shows a progress bar on a terminal. After Ctrl-C it waits for the open calls.
     async fn load(&mut self, what: &'static str, until: Until) -> Result<Done, Failure> {
-        let budget = Arc::new(Budget::new(until, self.shape.batch_records));
+        let between_calls = self.rate.map(|rate| Duration::from_secs(self.shape.batch_records.into()) / rate);
+        let budget = Arc::new(Budget::new(until, self.shape.batch_records).paced(between_calls));
         let bar = progress(what, until);
         let mut loading = std::pin::pin!(load::load(&self.clients, self.shape, &budget));
         let mut interrupted = false;

@@ -8,12 +8,15 @@ use crate::output::{self, Reader};
 use crate::signals::Signals;
 use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, Strategy, TailError};
 use seedlog_runtime::{blocking, clock, select};
+use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 const RECORDS_MAX: usize = 8192;
 /// A slow reader of stdout gets fewer records at a time, so that commits and rebalances do not wait long for it.
 const WRITE_TAKES_MAX: Duration = Duration::from_millis(100);
+/// The other members learn of a new one with their next heartbeat.
+const JOIN_TAKES_MAX: Duration = Duration::from_secs(5);
 /// After a signal, a write may take this long. Its records then count as not written.
 const LAST_WRITE_MAX: Duration = Duration::from_secs(1);
 
@@ -63,11 +66,12 @@ async fn copy(
     mut stop: Stop,
     shape: &Shape,
 ) -> Result<(), Failure> {
-    let (mut records_max, mut partitions) = (1, Vec::new());
+    let (mut records_max, mut partitions, mut is_first) = (1, Vec::new(), true);
     while !stop.is_reached() && (args.follow || !consumer.is_at_end()) {
         let polled = select! {
             () = signals.next() => return Ok(()),
             polled = consumer.poll(records_max) => polled,
+            never = explain_the_wait(), if std::mem::take(&mut is_first) => match never {},
         };
         let records = polled.or_else(|failed| skipped(failed, args))?;
         let Some(first) = records.first() else {
@@ -98,6 +102,13 @@ async fn copy(
         records_max = records_max.min(RECORDS_MAX);
     }
     Ok(())
+}
+
+/// Never returns.
+async fn explain_the_wait() -> Infallible {
+    clock::sleep(JOIN_TAKES_MAX).await;
+    eprintln!("seedlog: waiting for the other members of the group; a killed one counts until its session ends");
+    std::future::pending().await
 }
 
 /// Writes on another thread, so that a full pipe does not keep the command from its signals.

@@ -56,11 +56,15 @@ The records stay. A later member with this group's name begins a new group. The 
 
 Examples:
   seedlog group delete workers
-  seedlog group delete workers --yes")]
+  seedlog group delete workers -t orders --yes")]
 pub struct Delete {
     /// The group
     #[arg(value_parser = super::name)]
     name: String,
+
+    /// Delete only the offsets of this topic
+    #[arg(long, short, value_name = "NAME", value_parser = crate::topic::name)]
+    topic: Option<String>,
 
     /// Do not ask
     #[arg(long, short)]
@@ -78,7 +82,7 @@ pub async fn seek(args: Seek, format: Output) -> Result<ExitCode, Failure> {
         None => client.describe_group(&args.name).await.map_err(failed)?.topics.into_iter().map(|it| it.name).collect(),
     };
     if names.is_empty() || (names.len() > 1 && (args.partition.is_some() || matches!(args.to, StartAt::Offset(_)))) {
-        let topics = counted(names.len() as u64, "topic");
+        let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };
         return Err(Failure::usage(format!(
             "the group {:?} has offsets of {topics}: choose one with --topic",
             args.name
@@ -142,8 +146,12 @@ pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
     let group = client.describe_group(&args.name).await.map_err(failed)?;
-    let offsets = show::partitions(&group).filter(|(_, it)| it.offset.is_some()).count();
-    let what = format!("the group {:?} and its {}", group.name, counted(offsets as u64, "committed offset"));
+    let chosen = show::partitions(&group).filter(|(topic, _)| args.topic.as_ref().is_none_or(|it| *it == topic.name));
+    let offsets = counted(chosen.filter(|(_, it)| it.offset.is_some()).count() as u64, "committed offset");
+    let what = match &args.topic {
+        Some(topic) => format!("{offsets} of the group {:?} in {topic:?}", group.name),
+        None => format!("the group {:?} and its {offsets}", group.name),
+    };
     if !group.members.is_empty() {
         let members = counted(group.members.len() as u64, "member");
         return Err(Failure::new(format!("nothing was deleted: the group {:?} has {members}", group.name)));
@@ -151,6 +159,6 @@ pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
     if !args.yes {
         confirm(&what)?;
     }
-    client.delete_group(&args.name).await.map_err(failed)?;
+    client.delete_group(&args.name, args.topic.as_deref()).await.map_err(failed)?;
     output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
 }

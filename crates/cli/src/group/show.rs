@@ -70,7 +70,7 @@ fn as_text(group: &Group) -> String {
             [shown(&member.id), shown(&member.host), shown(&member.instance_id), count.to_string()]
         };
         let rows: Vec<_> = group.members.iter().map(row).collect();
-        text += &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITIONS"], &rows));
+        text += &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], &rows));
     }
     let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
@@ -79,6 +79,12 @@ fn as_text(group: &Group) -> String {
     };
     let rows: Vec<_> = partitions(group).map(row).collect();
     text += &format!("\n{}", table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], &rows));
+    if partitions(group).any(|(_, it)| it.offset.is_none() && it.first_offset < it.next_offset) {
+        text += "\nThe lag leaves out the partitions without a committed offset.\n";
+    }
+    if partitions(group).any(|(_, it)| it.offset > Some(it.next_offset)) {
+        text += "\nAn offset is past the end, so the group may skip records. `seedlog group seek` corrects it.\n";
+    }
     let missed = partitions(group).map(|(_, it)| it.first_offset.saturating_sub(it.offset.unwrap_or(u64::MAX)));
     match missed.fold(0, u64::saturating_add) {
         0 => text,

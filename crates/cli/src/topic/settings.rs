@@ -9,7 +9,7 @@ use crate::moment::Age;
 use crate::output::{self, Output, counted};
 use crate::size::Size;
 use clap::{ArgGroup, Args};
-use seedlog_client::{Topic, TopicChange};
+use seedlog_client::{Retention, Topic, TopicChange};
 use std::process::ExitCode;
 use std::str::FromStr;
 
@@ -45,7 +45,7 @@ Examples:
   seedlog topic set orders --partitions 6
   seedlog topic set orders --writable              after the source of its mirror was lost")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
-    .args(["partitions", "max_age", "max_bytes", "none", "writable"]))]
+    .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "none", "writable"]))]
 pub struct Set {
     #[command(flatten)]
     settings: Settings,
@@ -102,6 +102,10 @@ struct Settings {
     /// Delete the oldest records of each partition that is larger than this, such as 10GiB; or `none`
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<Limit<Size>>,
+
+    /// Kafka's cleanup.policy. With `compact` alone, the limits do not apply. Older values of a key are not removed yet
+    #[arg(long, value_name = "POLICY", value_parser = ["delete", "compact", "compact,delete"])]
+    cleanup_policy: Option<String>,
 }
 
 impl Settings {
@@ -115,6 +119,7 @@ impl Settings {
 
         Ok(TopicChange {
             partitions: self.partitions,
+            cleanup_policy: self.cleanup_policy.clone(),
             bytes_max: self.max_bytes.map(|Limit(limit)| limit.map_or(0, |Size(bytes)| bytes)),
             age_ms_max: self.max_age.map(|Limit(limit)| limit.map_or(0, |Age(ms)| ms)),
             ..TopicChange::default()
@@ -155,7 +160,11 @@ pub async fn set(args: Set, format: Output) -> Result<ExitCode, Failure> {
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::call(&addr, error))?;
     let lines = [
         change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
-        change.bytes_max.or(change.age_ms_max).map(|_| format!("retention: {}\n", show::retention_text(&topic))),
+        change
+            .bytes_max
+            .or(change.age_ms_max)
+            .or(change.cleanup_policy.map(|_| 0))
+            .map(|_| format!("retention: {}\n", show::retention_text(&topic))),
         change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
     ];
     output::change(format, &show::as_json(&topic), &lines.into_iter().flatten().collect::<String>())
@@ -174,12 +183,17 @@ pub async fn fence(args: Fence, format: Output) -> Result<ExitCode, Failure> {
 fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
     /// The leader counts the time once a minute.
     const UNCOUNTED_MS_MAX: u64 = 65_000;
-    let (now, records) = (topic.retention.unwrap_or_default(), show::records(topic));
+    let (stored, records) = (topic.retention.unwrap_or_default(), show::records(topic));
+    if change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy) == show::KEEPS_ALL {
+        return None;
+    }
+    let now = if topic.cleanup_policy == show::KEEPS_ALL { Retention::default() } else { stored };
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms + UNCOUNTED_MS_MAX };
-    let shorter = change.age_ms_max.filter(|ms| (1..oldest_ms).contains(ms));
+    let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));
     let by_age = shorter.map(|ms| format!("the records older than {} (at most {records})", Age(ms)));
     let above = |max| topic.partitions.iter().map(|partition| partition.bytes.saturating_sub(max)).sum::<u64>();
-    let excess = change.bytes_max.filter(|max| *max > 0 && *max != now.bytes_max).map_or(0, above);
+    let excess =
+        change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max).map_or(0, above);
     let by_size = (excess > 0).then(|| format!("the oldest records, about {excess} bytes"));
     let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
     (records > 0 && !both.is_empty()).then(|| both.join(" and "))

@@ -15,7 +15,8 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The list has the topics that you may use. SIZE is what the records take on each node; after a trim it is an estimate.
+The list has the topics that you may use. SIZE is what the live records take on each node; after a trim it is an
+estimate. RELOCATED is how much of the topic the leader has stored again, to free the dead bytes of other topics.
 
 Examples:
   seedlog topic list
@@ -35,25 +36,44 @@ pub struct Describe {
     topic: Named,
 }
 
+/// With this cleanup policy, the limits do not apply.
+pub const KEEPS_ALL: &str = "compact";
+
 pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
     let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
-    let ListTopicsResponse { topics, segments, bytes: log_bytes } = listed;
+    let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes } = listed;
     let row = |topic: &Topic| {
         [
             topic.name.clone(),
             topic.partitions.len().to_string(),
             records(topic).to_string(),
             DecimalBytes(bytes(topic)).to_string(),
+            DecimalBytes(topic.partitions.iter().map(|it| it.relocated_bytes).sum()).to_string(),
             retention_text(topic),
         ]
     };
     let rows: Vec<_> = topics.iter().map(row).collect();
-    let rows = table(["NAME", "PARTITIONS", "RECORDS", "SIZE", "RETENTION"], &rows);
+    let rows = table(["NAME", "PARTITIONS", "RECORDS", "SIZE", "RELOCATED", "RETENTION"], &rows);
     let on_disk = format!("{} in {}", DecimalBytes(log_bytes), counted(segments.into(), "segment"));
     let topics: Vec<Value> = topics.iter().map(as_json).collect();
-    let json = json!({ "topics": topics, "segments": segments, "bytes": log_bytes });
-    output::result(format, &json, &format!("{rows}\nThe log of {addr} takes {on_disk}.\n"))
+    let dead_bytes = log_bytes.saturating_sub(live_bytes);
+    let json = json!({
+        "topics": topics,
+        "segments": segments,
+        "bytes": log_bytes,
+        "live_bytes": live_bytes,
+        "dead_bytes": dead_bytes,
+        "relocated_bytes": relocated_bytes,
+    });
+    let [live, dead, relocated] = [live_bytes, dead_bytes, relocated_bytes].map(DecimalBytes);
+    output::result(
+        format,
+        &json,
+        &format!(
+            "{rows}\nThe log of {addr} takes {on_disk}: {live} live, {dead} dead. Relocated so far: {relocated}.\n"
+        ),
+    )
 }
 
 pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failure> {
@@ -71,7 +91,7 @@ pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failur
     ];
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
     let row = |(number, partition): (u32, &Partition)| {
-        let Partition { first_offset, next_offset, bytes, last_time_ms } = *partition;
+        let Partition { first_offset, next_offset, bytes, last_time_ms, .. } = *partition;
         let last = if last_time_ms > 0 { moment::shown(last_time_ms) } else { "never".to_owned() };
         [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
     };
@@ -112,9 +132,15 @@ pub fn retention_text(topic: &Topic) -> String {
     let Retention { bytes_max, age_ms_max } = topic.retention.unwrap_or_default();
     let age = (age_ms_max > 0).then(|| format!("at most {} old", Age(age_ms_max)));
     let bytes = (bytes_max > 0).then(|| format!("at most {} in each partition", Size(bytes_max)));
-    match (age, bytes) {
-        (None, None) => "all records are kept".to_owned(),
-        (age, bytes) => age.into_iter().chain(bytes).collect::<Vec<_>>().join(", "),
+    let limits = match (age, bytes) {
+        (age @ Some(_), bytes) | (age, bytes @ Some(_)) if topic.cleanup_policy != KEEPS_ALL => {
+            age.into_iter().chain(bytes).collect::<Vec<_>>().join(", ")
+        }
+        _ => "all records are kept".to_owned(),
+    };
+    match &*topic.cleanup_policy {
+        "delete" => limits,
+        policy => format!("{limits} ({policy}: older values of a key are not removed yet)"),
     }
 }
 
@@ -129,6 +155,7 @@ pub fn as_json(topic: &Topic) -> Value {
             "first_offset": partition.first_offset,
             "next_offset": partition.next_offset,
             "bytes": partition.bytes,
+            "relocated_bytes": partition.relocated_bytes,
             "last_time_ms": Some(partition.last_time_ms).filter(|ms| *ms > 0),
         })
     };
@@ -139,6 +166,7 @@ pub fn as_json(topic: &Topic) -> Value {
         "bytes": bytes(topic),
         "partitions": numbered(topic).map(partition).collect::<Vec<_>>(),
         "retention": retention_json(topic.retention.unwrap_or_default()),
+        "cleanup_policy": topic.cleanup_policy,
         "fencing": fencing_json(topic.fencing.unwrap_or_default()),
         "mirror_of": Some(&topic.mirror_of).filter(|source| !source.is_empty()),
     })

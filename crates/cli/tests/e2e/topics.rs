@@ -134,21 +134,17 @@ async fn a_mirrored_topic_takes_records_once_it_is_writable() {
 }
 
 #[test]
-fn status_and_doctor_name_a_topic_that_holds_back_space() {
+fn an_old_topic_holds_back_no_space_and_keeps_its_offsets_and_times() {
     let dir = tempfile::tempdir().unwrap();
     let node =
         Node::agent(&["--data-dir", dir.path().to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &[]);
     let user = User::of(&node.rpc);
     user.must("produce -t audit -m old");
-    user.write("f", &format!("{}\n", "x".repeat(200_000)).repeat(60));
-    user.must("produce -t clicks f");
-    assert!(!user.must("status").contains("held back"));
-    user.must("topic trim clicks 60 --yes");
-    within(SOON, || user.must("status").contains("the oldest segment has records of the topic audit.").then_some(()));
-    let found = text(&user.command("doctor").output().unwrap().stdout);
-    assert!(found.contains("SPACE_HELD_BACK") && found.contains("audit"), "{found}");
-    user.must("topic delete audit --yes");
-    within(SOON, || {
-        (user.json("topic list")["segments"] == 1 && !user.must("status").contains("held back")).then_some(())
-    });
+    let before = user.must("consume -t audit --json");
+    user.write("f", &format!("{}\n", "x".repeat(200_000)).repeat(100));
+    user.must("produce -t clicks -z none f");
+    user.must("topic trim clicks 100 --yes");
+    let list = within(SOON, || Some(user.json("topic list")).filter(|list| list["segments"].as_u64() <= Some(2)));
+    assert!((1..1000).contains(&list["relocated_bytes"].as_u64().unwrap()), "{list}");
+    assert_eq!(user.must("consume -t audit --json"), before);
 }

@@ -44,7 +44,7 @@ impl Cluster {
     }
 
     /// Like [`Client::delete_group`]. A try with an unknown outcome is not repeated.
-    pub async fn delete_group(&self, group: &str) -> Result<(), Error> {
-        self.write(|client: Client| async move { client.delete_group(group).await }, false).await
+    pub async fn delete_group(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
+        self.write(|client: Client| async move { client.delete_group(group, topic).await }, false).await
     }
 }

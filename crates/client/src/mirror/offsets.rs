@@ -22,8 +22,17 @@ impl Mirror {
         }
         let copies = self.destination.list_groups().await.map_err(MirrorError::at(Side::Destination))?;
         let copy_of = |group: &Group| copies.binary_search_by(|it| it.name.cmp(&group.name)).ok().map(|at| &copies[at]);
-        let commits: Vec<_> = groups.iter().filter_map(|group| commit(group, copy_of(group), pairs)).collect();
-        let refusals = Mutex::new(Vec::new());
+        let (mut commits, mut refusals) = (Vec::new(), Vec::new());
+        for group in &groups {
+            let Some(commit) = commit(group, copy_of(group), pairs) else { continue };
+            if copy_of(group).is_none_or(|copy| copy.members.is_empty()) {
+                commits.push(commit);
+            } else {
+                let (name, what) = (commit.group, "it has members at the destination".to_owned());
+                refusals.push((name.clone(), Error::Server(ApiError::GroupRefused { name, what })));
+            }
+        }
+        let refusals = Mutex::new(refusals);
         let send = async |commit: &CommitOffsetsRequest| match self.destination.commit_offsets(commit.clone()).await {
             Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
                 refusals.lock().into_iter().for_each(|mut all| all.push((commit.group.clone(), error.clone())));
@@ -44,7 +53,7 @@ impl Mirror {
     }
 }
 
-/// What the destination lacks of a group. A group that has members there, or has committed there, has moved.
+/// What the destination lacks of a group. An offset that a reader has committed there stays.
 fn commit(group: &Group, copy: Option<&Group>, pairs: &[Pair]) -> Option<CommitOffsetsRequest> {
     let of_topic = |topic: &GroupTopic| {
         let pair = &pairs[pairs.binary_search_by(|pair| pair.source.name.cmp(&topic.name)).ok()?];
@@ -55,6 +64,7 @@ fn commit(group: &Group, copy: Option<&Group>, pairs: &[Pair]) -> Option<CommitO
             // The records after the end of the copy may never come, and others would get their offsets.
             let offset = (*offset)?.min(destination.partitions.get(*partition as usize)?.next_offset);
             let old = there.binary_search_by_key(partition, |it| it.partition).ok().map(|at| &there[at]);
+            let old = old.filter(|old| old.offset.is_some());
             let stays =
                 old.is_some_and(|old| !old.is_copied || (old.offset, &old.metadata) == (Some(offset), metadata));
             (!stays).then(|| PartitionOffset { partition: *partition, offset, metadata: metadata.clone() })
@@ -64,6 +74,10 @@ fn commit(group: &Group, copy: Option<&Group>, pairs: &[Pair]) -> Option<CommitO
         (!partitions.is_empty()).then_some(TopicOffsets { topic, topic_id, partitions })
     };
     let topics: Vec<_> = group.topics.iter().filter_map(of_topic).collect();
-    let is_due = !topics.is_empty() && copy.is_none_or(|copy| copy.members.is_empty());
-    is_due.then(|| CommitOffsetsRequest { group: group.name.clone(), topics, mirror: true, ..Default::default() })
+    (!topics.is_empty()).then(|| CommitOffsetsRequest {
+        group: group.name.clone(),
+        topics,
+        mirror: true,
+        ..Default::default()
+    })
 }

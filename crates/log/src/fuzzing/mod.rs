@@ -42,7 +42,8 @@ pub fn payloads(payload: &[u8]) {
         (decoded, inspected) => assert_eq!(decoded.unwrap_err(), inspected.unwrap_err()),
     }
     if let Ok(command) = Command::decode(&payload) {
-        assert_eq!(command.encode(), payload);
+        let body_bytes = if let Command::Relocate(relocation) = &command { relocation.bytes as usize } else { 0 };
+        assert_eq!(command.encode(), payload[..payload.len() - body_bytes]);
     }
 }
 

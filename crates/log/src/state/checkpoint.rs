@@ -2,8 +2,11 @@
 
 use crate::segment::format::NUMBER_MAX;
 use crate::state::codec;
+use crate::state::command::Command;
 use crate::state::entry::{BadPayload, Entry, EntryId, Kind};
+use crate::state::extents::Extents;
 use crate::state::level::FeatureLevel;
+use crate::state::partition::PartitionId;
 use crate::state::state_machine::{Outcome, State, Step};
 use bytes::Bytes;
 
@@ -35,6 +38,28 @@ impl Checkpoint {
             self.membership_id = Some(entry.id);
         }
         self.state.apply_step(entry, step)
+    }
+
+    /// The partitions that lack records if the log begins after `start`, each with the offset from which it has all. The
+    /// purge that made `start` the beginning relied on later entries, so a log that lost these lacks records.
+    pub fn lacking(&self, start: &Checkpoint) -> Vec<(PartitionId, u64)> {
+        let topics = &self.state.topics;
+        let lacking = topics.partitions().filter_map(|partition| {
+            let in_place = start.state.topics.partition(partition.id).map(|before| before.next_offset);
+            let spans = topics.extents_of(partition.id).into_iter().flat_map(Extents::spans);
+            let relocated = spans.filter(|(it, ..)| it.index < start.next_index()).map(|(_, offsets, _)| offsets.end);
+            Some((partition.id, relocated.chain(in_place.filter(|end| *end > topics.first_in_place(partition))).max()?))
+        });
+        lacking.collect()
+    }
+
+    /// The next entry, which trims what is [`Checkpoint::lacking`]. A new cluster begins with it, so that it offers no
+    /// record that is in none of its files.
+    pub fn trim_of_lacking(&self, start: &Checkpoint) -> Option<Entry> {
+        let trims = self.lacking(start);
+        let last = self.last.filter(|_| !trims.is_empty())?;
+        let (id, payload) = (EntryId { index: last.index + 1, ..last }, Command::Trim(trims).encode().into());
+        Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload })
     }
 
     /// Index of the next entry to apply.
@@ -81,7 +106,7 @@ const VERSION: u8 = 7;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Append, Command, TopicChange};
+    use crate::{Append, Relocation, TopicChange};
     use seedlog_records::{Batch, ProducerSequence};
 
     fn entries() -> impl Iterator<Item = Entry> {
@@ -93,6 +118,7 @@ mod tests {
             (Kind::Command, Command::CreateTopic { name: "t".into(), settings }.encode()),
             (Kind::Command, Command::RegisterProducer { id: 9 }.encode()),
             (Kind::Records, Append { partition: 2, conditions: Default::default(), batch }.encode()),
+            (Kind::Command, Relocation { partition: 2, to: 2, ..Relocation::default() }.payload(&[])),
             (Kind::Command, Command::Trim(vec![(0, 1), (2, 1)]).encode()),
             (Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode()),
         ];

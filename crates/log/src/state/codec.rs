@@ -11,5 +11,10 @@ pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
 
 /// `None` unless `bytes` are exactly what [`encode`] writes for the value.
 pub(crate) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    postcard::from_bytes(bytes).ok().filter(|value| encode(value) == bytes)
+    decode_start(bytes).filter(|(_, rest)| rest.is_empty()).map(|(value, _)| value)
+}
+
+/// As [`decode`], for the start of `bytes`. Returns also the rest.
+pub(crate) fn decode_start<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+    postcard::take_from_bytes(bytes).ok().filter(|(value, rest)| encode(value) == bytes[..bytes.len() - rest.len()])
 }

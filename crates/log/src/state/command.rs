@@ -5,6 +5,7 @@ use crate::state::entry::BadPayload;
 use crate::state::groups::GroupChange;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, TopicId};
+use crate::state::relocation::Relocation;
 use crate::state::settings::TopicChange;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,8 @@ pub enum Command {
     ExpireGroups {
         idle_ms: u64,
     },
+    /// The frames of the records follow the command in the payload.
+    Relocate(Relocation),
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -65,7 +68,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 11 } else { 10 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 12 } else { 11 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -95,21 +98,30 @@ impl Command {
     /// # Errors
     /// If the bytes are not a valid command.
     pub fn decode(payload: &[u8]) -> Result<Command, BadPayload> {
-        codec::decode(payload).ok_or(BadPayload { what: "command", length: payload.len() })
+        let is_whole = |(command, rest): &(Command, &[u8])| match command {
+            Command::Relocate(relocation) => rest.len() == relocation.bytes as usize,
+            _ => rest.is_empty(),
+        };
+        let command = codec::decode_start(payload).filter(is_whole).map(|(command, _)| command);
+        command.ok_or(BadPayload { what: "command", length: payload.len() })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::entry::RELOCATE;
 
     /// The bytes are part of the data format.
     #[test]
     fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
         let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
         for (command, bytes) in [
-            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0, 0][..]),
-            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0, 0]),
+            (
+                Command::CreateTopic { name: "a".into(), settings: change },
+                &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0, 0, 0][..],
+            ),
+            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0, 0, 0]),
             (Command::DeleteTopic { topic: 9 }, &[2, 9]),
             (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
             (
@@ -121,6 +133,10 @@ mod tests {
             (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),
             (Command::Group { name: "g".into(), change: GroupChange::Delete }, &[8, 1, b'g', 4]),
             (Command::ExpireGroups { idle_ms: 9 }, &[9, 9]),
+            (
+                Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
+                &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4],
+            ),
         ] {
             assert_eq!(command.encode(), bytes);
             assert_eq!((Command::decode(bytes), unknown_tag(bytes)), (Ok(command), None));

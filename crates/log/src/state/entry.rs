@@ -3,6 +3,9 @@
 use crate::state::checked::CheckedBytes;
 use serde::{Deserialize, Serialize};
 
+/// The first byte of the payload of a relocation.
+pub(crate) const RELOCATE: u8 = 10;
+
 /// Raft's log id. Two entries with the same id are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct EntryId {
@@ -44,6 +47,13 @@ pub struct Entry {
     /// log, the append time, which never decreases. The fold gives the same result for both.
     pub time_ms: u64,
     pub payload: CheckedBytes,
+}
+
+impl Entry {
+    /// See [`Relocation::begins_segment`](crate::Relocation::begins_segment), which is the second byte.
+    pub fn begins_segment(&self) -> bool {
+        self.kind == Kind::Command && self.payload.starts_with(&[RELOCATE, 1])
+    }
 }
 
 /// The payload of an entry does not decode.

@@ -2,7 +2,7 @@
 //! a member that was replaced, so no leader has to remember anything for that.
 
 use crate::state::generation::{Generation, GroupMember};
-use crate::state::partition::PartitionId;
+use crate::state::partition::{PartitionId, TopicId};
 use crate::state::refusal::{BadGroup, Refusal};
 use crate::state::topics::Topics;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ pub const GROUP_BYTES_MAX: usize = 500_000;
 const BYTES_MAX: usize = 1_500_000;
 /// A new group must fit below this. The rest lets existing groups grow.
 const BYTES_FOR_NEW_GROUPS: usize = 1_000_000;
+/// A group without members keeps at most this much space for its next members.
+const BYTES_KEPT_MAX: usize = 4096;
 /// More than the numbers and lengths of a group, and of a committed offset, take in a checkpoint.
 const GROUP_BYTES: usize = 128;
 const OFFSET_BYTES: usize = 18;
@@ -35,8 +37,11 @@ pub struct Group {
     pub offsets: BTreeMap<PartitionId, Committed>,
     /// The append times of the last generations that followed one with members, in milliseconds since 1970.
     pub rebalances_ms: Vec<u64>,
-    /// The largest size that the group ever had. The group keeps this space, so no other group can stop its rebalances.
+    /// The largest size that the group has had. It keeps this space while it has members, so no other group can stop
+    /// its rebalances.
     pub reserved_bytes: usize,
+    /// The topics with this id or a higher one are newer than the assignments.
+    topics_end: TopicId,
     /// The sum of the time counts at the last change.
     changed_ms: u64,
 }
@@ -165,6 +170,12 @@ impl Groups {
             }
             GroupChange::CommitOffsets { by, offsets } => {
                 check_committer(&current, &by)?;
+                // Kafka's clients name a topic without its id. The offset may be one of a deleted namesake.
+                let topics_end = self.get(name).map_or(0, |group| group.topics_end);
+                let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
+                if matches!(by, Committer::Member { .. }) && offsets.keys().any(is_new) {
+                    return Err(BadGroup::NewTopic.into());
+                }
                 return self.commit(name, by == Committer::Mirror, offsets, topics, now);
             }
             GroupChange::Delete => {
@@ -174,12 +185,16 @@ impl Groups {
                 return Ok(());
             }
         };
+        let kept_max = next.members.is_empty().then(|| self.check_size(name, next.bytes())).transpose()?;
         let group = self.reserve(name, next.bytes(), now)?;
         if next.number != current.number && !current.members.is_empty() && !next.members.is_empty() {
             group.rebalances_ms.push(now.time_ms);
             group.rebalances_ms.drain(..group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT));
         }
-        group.generation = next.into();
+        let freed = kept_max.map_or(0, |bytes| group.reserved_bytes.saturating_sub(bytes + BYTES_KEPT_MAX));
+        (group.generation, group.topics_end) = (next.into(), topics.next_id());
+        group.reserved_bytes -= freed;
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())
     }
 

@@ -22,6 +22,8 @@ pub struct PartitionState {
     pub appended_bytes: u64,
     /// Length of the frames from the trim point on. A trim assumes that all records have the same size.
     pub kept_bytes: u64,
+    /// Length of the frames that were stored again, so that their segments could go.
+    pub relocated_bytes: u64,
     /// Append time of the last record, in milliseconds since 1970.
     pub last_time_ms: u64,
     /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.

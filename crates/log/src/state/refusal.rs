@@ -46,7 +46,9 @@ pub enum BadGroup {
     FencedInstance,
     #[error("the members have no assignments yet")]
     Rebalancing,
-    #[error("the group has members ({members} now): stop them first")]
+    #[error("the topic is newer than the assignments: the member must join again")]
+    NewTopic,
+    #[error("the group has members ({members} now): stop them first; a killed one counts until its session ends")]
     HasMembers { members: usize },
     #[error("the metadata of an offset has {bytes} bytes, the limit is {max}")]
     Metadata { bytes: usize, max: usize },

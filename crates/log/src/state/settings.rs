@@ -2,6 +2,7 @@
 
 use crate::state::refusal::{BadTopic, Refusal};
 use serde::{Deserialize, Serialize};
+use std::str::FromStr;
 
 const MIRROR_OF_BYTES_MAX: usize = 64;
 
@@ -13,6 +14,38 @@ pub struct Settings {
     pub mirror_of: String,
     /// Whether Kafka's clients get the append time as the timestamp of a record. The other APIs give both times.
     pub shows_append_time: bool,
+    pub cleanup: CleanupPolicy,
+}
+
+/// Kafka's `cleanup.policy`. The log does not compact yet: it keeps the older values of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum CleanupPolicy {
+    #[default]
+    Delete,
+    /// The retention does not apply.
+    Compact,
+    CompactAndDelete,
+}
+
+impl CleanupPolicy {
+    pub fn name(self) -> &'static str {
+        ["delete", "compact", "compact,delete"][self as usize]
+    }
+}
+
+impl FromStr for CleanupPolicy {
+    type Err = String;
+
+    fn from_str(given: &str) -> Result<CleanupPolicy, String> {
+        match given.splitn(3, ',').map(str::trim).collect::<Vec<_>>()[..] {
+            ["delete"] => Ok(CleanupPolicy::Delete),
+            ["compact"] => Ok(CleanupPolicy::Compact),
+            ["compact", "delete"] | ["delete", "compact"] => Ok(CleanupPolicy::CompactAndDelete),
+            _ => {
+                Err(format!("the cleanup policy is \"{given:.64}\", expected `delete`, `compact` or `compact,delete`"))
+            }
+        }
+    }
 }
 
 /// The fencing token of a topic. The fold refuses batches with an older token.
@@ -59,6 +92,7 @@ pub struct TopicChange {
     pub token_required: Option<bool>,
     pub mirror_of: Option<String>,
     pub shows_append_time: Option<bool>,
+    pub cleanup: Option<CleanupPolicy>,
 }
 
 impl TopicChange {
@@ -71,9 +105,14 @@ impl TopicChange {
 }
 
 impl Settings {
+    /// The limits by which the leader trims.
+    pub fn limits(&self) -> Retention {
+        if self.cleanup == CleanupPolicy::Compact { Retention::default() } else { self.retention }
+    }
+
     pub(crate) fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
         change.check()?;
-        let Settings { retention, fence, mirror_of, shows_append_time } = self;
+        let Settings { retention, fence, mirror_of, shows_append_time, cleanup } = self;
         let token = change.fencing_token.unwrap_or(fence.token);
         if token < fence.token {
             return Err(Refusal::Fenced { given: Some(token), current: fence.token });
@@ -86,6 +125,7 @@ impl Settings {
             fence: Fence { token, required: change.token_required.unwrap_or(fence.required) },
             mirror_of: change.mirror_of.unwrap_or_else(|| mirror_of.clone()),
             shows_append_time: change.shows_append_time.unwrap_or(*shows_append_time),
+            cleanup: change.cleanup.unwrap_or(*cleanup),
         })
     }
 

@@ -8,12 +8,13 @@ use crate::state::command::Command;
 use crate::state::entry::{BadPayload, Entry, EntryId, Kind};
 use crate::state::groups::{Groups, Now};
 use crate::state::level::FeatureLevel;
-use crate::state::partition::Placement;
+use crate::state::partition::{PartitionId, Placement};
 use crate::state::producers::Producers;
 use crate::state::refusal::Refusal;
 use crate::state::topics::{TopicInfo, Topics};
 use seedlog_records::ProducerSequence;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Copies of a state share the topics, the producers and the groups until one copy changes them.
@@ -29,6 +30,10 @@ pub struct State {
     pub appended_end: u64,
     /// The index after the last command that may have deleted records.
     pub deleted_end: u64,
+    /// The index after the last entry that relocated records.
+    pub relocated_end: u64,
+    /// The length of all frames that were ever relocated.
+    pub relocated_bytes: u64,
     pub topics: Arc<Topics>,
     pub producers: Arc<Producers>,
     pub groups: Arc<Groups>,
@@ -60,6 +65,11 @@ pub enum Outcome {
     },
     LevelRaised {
         level: FeatureLevel,
+    },
+    /// These records of the partition are in this entry now.
+    Relocated {
+        partition: PartitionId,
+        offsets: Range<u64>,
     },
 }
 
@@ -155,12 +165,12 @@ impl State {
         }
     }
 
-    /// The outcome that `command` would have now. Changes nothing.
+    /// Applies `command` without an entry, to a copy of a state: shows what the log would do with it.
     ///
     /// # Errors
     /// If the fold would refuse the command.
-    pub fn dry_run(&self, command: Command) -> Result<Outcome, Refusal> {
-        self.clone().run(command, EntryId::default())
+    pub fn try_out(&mut self, command: Command) -> Result<Outcome, Refusal> {
+        self.run(command, EntryId::default())
     }
 
     fn run(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
@@ -208,6 +218,14 @@ impl State {
             Command::ExpireGroups { idle_ms } => {
                 Arc::make_mut(&mut self.groups).expire(self.ages.counted_ms(), idle_ms);
                 Outcome::Nothing
+            }
+            Command::Relocate(relocation) => {
+                if !self.topics_mut().relocate(&relocation, entry.index) {
+                    return Ok(Outcome::Nothing);
+                }
+                self.relocated_end = entry.index.saturating_add(1);
+                self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes.into());
+                Outcome::Relocated { partition: relocation.partition, offsets: relocation.from..relocation.to }
             }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,

@@ -1,8 +1,10 @@
 //! The topics and partitions of the log.
 
 use crate::segment::format::NUMBER_MAX;
+use crate::state::extents::{EXTENTS_MAX, Extents, Location};
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 use crate::state::refusal::{BadTopic, Refusal};
+use crate::state::relocation::Relocation;
 use crate::state::settings::{Settings, TopicChange};
 use seedlog_records::{DEFAULT_TOPIC, check_topic_name};
 use serde::{Deserialize, Serialize};
@@ -22,6 +24,8 @@ pub struct Topics {
     partitions: Vec<PartitionState>,
     next_id: PartitionId,
     kept_records: u64,
+    /// For the partitions that have relocated records.
+    extents: BTreeMap<PartitionId, Arc<Extents>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -51,6 +55,7 @@ impl Default for Topics {
             partitions: vec![PartitionState::default()],
             next_id: DEFAULT_PARTITION + 1,
             kept_records: 0,
+            extents: BTreeMap::new(),
         }
     }
 }
@@ -103,6 +108,41 @@ impl Topics {
     /// All partitions with a lower id exist or were deleted.
     pub fn next_id(&self) -> PartitionId {
         self.next_id
+    }
+
+    pub fn location(&self, partition: PartitionId) -> Location {
+        Location { partition, extents: self.extents.get(&partition).cloned() }
+    }
+
+    /// The number of extents of all partitions.
+    pub fn extents(&self) -> usize {
+        self.extents.values().map(|extents| extents.list.len()).sum()
+    }
+
+    pub(crate) fn extents_of(&self, id: PartitionId) -> Option<&Extents> {
+        self.extents.get(&id).map(|extents| &**extents)
+    }
+
+    /// The index of the oldest entry with relocated records that are still live.
+    pub(crate) fn oldest_extent(&self) -> Option<u64> {
+        self.extents.values().flat_map(|extents| &extents.list).map(|extent| extent.index).min()
+    }
+
+    /// The first live record of the partition that is still in the entry that appended it.
+    pub(crate) fn first_in_place(&self, partition: &PartitionState) -> u64 {
+        self.extents_of(partition.id).map_or(partition.first_offset, |extents| extents.end_offset)
+    }
+
+    /// Returns whether the records are in the entry `index` now.
+    pub(crate) fn relocate(&mut self, relocation: &Relocation, index: u64) -> bool {
+        let (id, none) = (relocation.partition, Extents::default());
+        let (Some(at), old) = (self.position(id), self.extents_of(id).unwrap_or(&none)) else { return false };
+        let fits = |new: &Extents| self.extents() - old.list.len() + new.list.len() <= EXTENTS_MAX;
+        let Some(new) = old.with(&self.partitions[at], relocation, index).filter(fits) else { return false };
+        self.extents.insert(id, new.into());
+        let relocated_bytes = &mut self.partitions[at].relocated_bytes;
+        *relocated_bytes = relocated_bytes.saturating_add(relocation.bytes.into());
+        true
     }
 
     fn position(&self, id: PartitionId) -> Option<usize> {
@@ -158,6 +198,7 @@ impl Topics {
         self.by_name.remove(&*deleted.name);
         self.by_id.remove(&id);
         self.partitions.retain(|partition| partition.topic != id);
+        deleted.partitions.iter().for_each(|partition| drop(self.extents.remove(&partition.id)));
         self.kept_records -= deleted.partitions.iter().map(PartitionState::kept_records).sum::<u64>();
         Ok(deleted)
     }
@@ -178,7 +219,12 @@ impl Topics {
     pub(crate) fn trim(&mut self, id: PartitionId, first_offset: u64) -> Option<u64> {
         let at = self.position(id)?;
         self.kept_records -= self.partitions[at].trim(first_offset);
-        Some(self.partitions[at].first_offset)
+        let first_offset = self.partitions[at].first_offset;
+        match self.extents.get_mut(&id) {
+            Some(extents) if first_offset < extents.end_offset => Arc::make_mut(extents).trim(first_offset),
+            _ => drop(self.extents.remove(&id)),
+        }
+        Some(first_offset)
     }
 
     pub(crate) fn continue_at(
@@ -227,6 +273,7 @@ impl Topics {
             && self.partitions.is_sorted_by(|a, b| a.id < b.id)
             && self.partitions().all(is_possible)
             && self.by_id.iter().all(is_whole)
+            && self.extents.iter().all(|(id, it)| self.partition(*id).is_some_and(|own| it.is_consistent(own)))
             && self.iter().map(|topic| topic.partitions.len()).sum::<usize>() == self.partitions.len()
             && self.partitions().map(PartitionState::kept_records).fold(0, u64::saturating_add) == self.kept_records
     }

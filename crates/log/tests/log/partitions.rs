@@ -57,7 +57,7 @@ fn a_row_with_a_wrong_partition_or_offset_neither_hides_a_record_nor_gives_anoth
 fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
     let (_, log) = two_topics();
     for (index, offset) in [(0, 0), (2, 0), (3, 1), (20, 2), (35, 2), (36, 3), (LAST + 1, 4)] {
-        assert_eq!(log.reader.age_point(&partition(&log, THIN), index).unwrap(), offset, "{index}");
+        assert_eq!(log.reader.age_point(&partition(&log, THIN), &THIN.into(), index).unwrap(), offset, "{index}");
         assert_eq!(log.reader.offset_at(THIN, 0..4, index * 10).unwrap(), offset, "{index}");
     }
 }
@@ -66,24 +66,65 @@ fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
 fn a_size_limit_counts_only_its_partition_and_keeps_the_newest_records() {
     let (_, log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
-    let point = |id, records| log.reader.size_point(&partition(&log, id), LAST, records * record_bytes).unwrap();
+    let point =
+        |id, records| log.reader.size_point(&partition(&log, id), &id.into(), LAST, records * record_bytes).unwrap();
     assert_eq!([4, 3, 2, 1].map(|records| point(THIN, records)), [0, 2, 2, 2]);
     assert_eq!([56, 21, 20, 5, 1].map(|records| 56 - point(0, records)), [56, 21, 11, 11, 1]);
 }
 
 #[test]
-fn a_segment_goes_when_no_topic_needs_it_and_the_topic_that_needs_it_is_named() {
+fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known() {
     let (_, mut log) = two_topics();
     let mut after = |command: Command| {
         write(&mut log, Kind::Command, command.encode());
         let topics = &log.writer.state().topics;
         let start = log.reader.checkpoint_for_trim(topics, LAST).unwrap().map(|start| start.next_index());
-        (start, log.reader.held_back(topics, LAST, 0).unwrap().map(|held| held.topics.concat()))
+        let needs = log.reader.space(topics, LAST, &mut Default::default()).unwrap().needs;
+        (start, needs.into_iter().map(|need| (need.partition, need.offsets)).collect::<Vec<_>>())
     };
-    assert_eq!(after(Command::Trim(vec![(0, 10)])), (None, None));
-    assert_eq!(after(Command::Trim(vec![(0, 50), (THIN, 1)])), (None, Some("thin".to_owned())));
+    assert_eq!(after(Command::Trim(vec![(0, 5)])), (None, vec![(0, 5..7), (THIN, 0..2)]));
+    assert_eq!(after(Command::Trim(vec![(0, 50), (THIN, 1)])), (None, vec![(THIN, 1..2)]));
     assert_eq!(after(Command::Trim(vec![(THIN, 2)])).0, Some(30));
     assert_eq!(after(Command::DeleteTopic { topic: THIN }).0, Some(50));
+}
+
+/// Relocates what the oldest segment has, and purges, until the first `until` entries are gone.
+fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
+    while log.reader.first_index() < until {
+        let (topics, index) = (log.writer.state().topics.clone(), log.reader.next_index() - 1);
+        if let Some(start) = log.reader.checkpoint_for_trim(&topics, index).unwrap() {
+            log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
+            continue;
+        }
+        let need = log.reader.space(&topics, index, &mut Default::default()).unwrap().needs.remove(0);
+        let (relocation, body) = log.reader.relocation(&topics, need, None, bytes_max).unwrap();
+        write(log, Kind::Command, relocation.payload(&body));
+    }
+}
+
+#[test]
+fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation_and_a_restart() {
+    let read = |log: &Opened| {
+        let location = log.writer.state().topics.location(THIN);
+        let mut values = Vec::new();
+        while values.len() < 3 {
+            values.extend(log.reader.values(location.clone(), 1 + values.len() as u64, 4, 9, usize::MAX).unwrap());
+        }
+        let by_time = [0, 70, 71, 360, 361].map(|ms| log.reader.offset_at(location.clone(), 1..4, ms).unwrap());
+        let by_age = [8, 36].map(|index| log.reader.age_point(&partition(log, THIN), &location, index).unwrap());
+        (values, by_time, by_age)
+    };
+    for bytes_max in [1, 1 << 20] {
+        let (disk, mut log) = two_topics();
+        write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 1)]).encode());
+        let before = read(&log);
+        for until in [10, 60, 70, 90] {
+            (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+            relocate(&mut log, until, bytes_max);
+            assert_eq!(read(&log), before, "{until}");
+            assert_eq!(read(&reopen(&disk, &config()).unwrap()), before, "{until}");
+        }
+    }
 }
 
 /// The encoding follows from the declarations of the state's types, so it can change by mistake.

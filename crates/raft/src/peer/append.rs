@@ -144,6 +144,7 @@ async fn reserve_space(
         return Ok(None);
     }
     let all = (bytes + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
+    let use_reserve = use_reserve || entries.iter().filter(|entry| needs_space(entry)).all(relocates);
     let reserved = match entries.iter().any(needs_space) {
         true => node.disk_space().reserve_replicated(all, use_reserve).await,
         false => node.disk_space().reserve_small(all).await,
@@ -153,6 +154,10 @@ async fn reserve_space(
 
 fn needs_space(entry: &RaftEntry) -> bool {
     matches!(&entry.payload, Payload::Normal(proposal) if !crate::types::may_use_reserve(proposal.command, &proposal.payload))
+}
+
+fn relocates(entry: &RaftEntry) -> bool {
+    matches!(&entry.payload, Payload::Normal(proposal) if crate::types::is_relocation(proposal.command, &proposal.payload))
 }
 
 fn bytes_of(entry: &RaftEntry) -> usize {

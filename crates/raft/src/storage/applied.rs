@@ -14,6 +14,7 @@ pub struct Applied {
     pub kept_records: u64,
     pub appended_records: u64,
     pub deleted_end: u64,
+    pub relocated_end: u64,
     pub has_groups: bool,
 }
 
@@ -27,8 +28,16 @@ impl From<&Checkpoint> for Applied {
             kept_records: state.topics.kept_records(),
             appended_records: state.appended_records,
             deleted_end: state.deleted_end,
+            relocated_end: state.relocated_end,
             has_groups: state.groups.iter().len() > 0,
         }
+    }
+}
+
+impl Applied {
+    /// The index after the last entry that may have made old segments unnecessary.
+    pub fn freeing_end(&self) -> u64 {
+        self.deleted_end.max(self.relocated_end)
     }
 }
 

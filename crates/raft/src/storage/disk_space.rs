@@ -68,6 +68,12 @@ pub struct Full {
     pub reserve_bytes: u64,
 }
 
+/// How many bytes a node takes of entries that come before a trim, or that relocate records: all but a quarter of the
+/// reserve.
+pub fn room_to_free(free_bytes: u64, reserve_bytes: u64) -> u64 {
+    free_bytes.saturating_sub(2 * (reserve_bytes / LAST_PART))
+}
+
 impl DiskSpace {
     pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, reserve_bytes: u64) -> DiskSpace {
         DiskSpace {
@@ -146,10 +152,18 @@ impl DiskSpace {
         let mut reserved = self.reserve(bytes).await;
         let wanted_bytes = reserved.as_ref().err().map(|full| full.wanted_bytes);
         if reserved.is_err() && use_reserve {
-            reserved = self.reserve_beyond(2 * (self.reserve_bytes / LAST_PART), bytes).await;
+            reserved = self.reserve_to_free(bytes).await;
         }
         *self.excess.lock().expect("no holder panics") = wanted_bytes.map(|bytes| (bytes, reserved.is_err()));
         reserved
+    }
+
+    /// Reserves space for entries that must be written before space can be freed: see [`room_to_free`].
+    ///
+    /// # Errors
+    /// [`Full`] if the entries do not fit.
+    pub async fn reserve_to_free(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
+        self.reserve_beyond(2 * (self.reserve_bytes / LAST_PART), bytes).await
     }
 
     /// `Some` while the leader's last records would still not fit, with whether this node has refused them.

@@ -6,18 +6,18 @@ use crate::storage::shared::SharedState;
 use crate::storage::state_machine::{CurrentSnapshot, Raft};
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
-use seedlog_log::{EntryId, HeldBack};
-use seedlog_runtime::{blocking, select, watch};
+use openraft::storage::RaftLogStorage as _;
+use seedlog_log::EntryId;
+use seedlog_runtime::{select, watch};
 
 /// The result of the last purge.
 #[derive(Debug, Clone, Default)]
 pub struct Freed {
     /// The node has freed what the commands before this index allow.
-    pub deleted_end: u64,
-    pub held_back: Option<HeldBack>,
+    pub end: u64,
 }
 
-/// Purges after each deletion of records and after each new segment, until the node stops.
+/// Purges after each deletion or relocation of records and after each new segment, until the node stops.
 pub async fn run(
     raft: Raft,
     store: LogStore,
@@ -40,7 +40,7 @@ pub async fn run(
                 last.index > checked_index
                     && (is_worth_closing(applied) || store.reader().last_boundary(last.index) > boundary)
             };
-            applied.deleted_end > done || applied.last.is_some_and(can_purge)
+            applied.freeing_end() > done || applied.last.is_some_and(can_purge)
         };
         progress.wait_for(has_work).await;
         let (applied, topics) = {
@@ -48,7 +48,8 @@ pub async fn run(
             (Applied::from(&*applied), applied.state.topics.clone())
         };
         let index = applied.last.map_or(0, |last| last.index);
-        // An applied entry can reach this disk later. The checkpoint for the purge must come from durable entries.
+        // An applied entry can reach this disk later. The checkpoint for the purge must come from durable entries, and
+        // relocated records must be on this disk before their old segment goes.
         let mut metrics = raft.metrics();
         let ended = async { while metrics.changed().await.is_ok() {} };
         select! {
@@ -71,10 +72,8 @@ pub async fn run(
                 return;
             }
         }
-        (done, checked_index) = (applied.deleted_end, index);
-        let reader = store.reader().clone();
-        let held_back = blocking(move || reader.held_back(&topics, index, segment_bytes_max.saturating_mul(2))).await;
-        freed.send(Freed { deleted_end: done, held_back: held_back.unwrap_or_default() });
+        (done, checked_index) = (applied.freeing_end(), index);
+        freed.send(Freed { end: done });
     }
 }
 
@@ -87,6 +86,13 @@ async fn free(raft: &Raft, store: &LogStore, upto: EntryId) -> Option<()> {
     }
     raft.trigger().purge_log(upto.index).await.ok()?;
     while metrics.borrow_watched().purged < Some(types::log_id(upto)) {
+        // A leader puts the purge off while it sends these entries to a follower. If it steps down meanwhile, openraft
+        // never makes this purge, although it does not read the entries again.
+        let follows = !metrics.borrow_watched().state.is_leader();
+        if follows && !raft.with_raft_state(|state| state.server_state.is_leader()).await.ok()? {
+            store.clone().purge(types::log_id(upto)).await.ok()?;
+            break;
+        }
         metrics.changed().await.ok()?;
     }
     store.freed(upto.index).await;

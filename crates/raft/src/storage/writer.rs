@@ -351,7 +351,7 @@ impl Writer {
 /// How many of `entries` still fit into a batch of `bytes`. An empty batch accepts at least one.
 fn fitting(entries: &[Entry], bytes: &mut usize) -> usize {
     for (at, entry) in entries.iter().enumerate() {
-        if *bytes > 0 && *bytes + entry.payload.len() > BATCH_BYTES_MAX {
+        if *bytes > 0 && (*bytes + entry.payload.len() > BATCH_BYTES_MAX || entry.begins_segment()) {
             return at;
         }
         *bytes += entry.payload.len();

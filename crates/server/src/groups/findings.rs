@@ -14,12 +14,13 @@ const FINDINGS_MAX: usize = 10;
 pub fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
     let rebalancing = groups.iter().filter_map(|(name, group)| rebalancing(name, group, now_ms)).take(FINDINGS_MAX);
     let trimmed = groups.iter().filter_map(|(name, group)| trimmed(name, group, topics)).take(FINDINGS_MAX);
+    let ahead = groups.iter().filter_map(|(name, group)| ahead(name, group, topics)).take(FINDINGS_MAX);
     // No group has the empty name, and a small group needs about this much.
     let full = groups.check_size("", 2000).err().map(|limit| {
         let advice = "delete unused groups: see `seedlog group list` and `seedlog group delete`, and group-retention";
         finding("GROUP_LIMIT", Certainty::Certain, format!("the cluster takes no new group: {limit}"), advice)
     });
-    rebalancing.chain(trimmed).chain(full).collect()
+    rebalancing.chain(trimmed).chain(ahead).chain(full).collect()
 }
 
 fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
@@ -47,4 +48,15 @@ fn trimmed(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
     let advice = "give the group more members, or the topic a longer retention; only a backup has these records; \
                   `seedlog group delete` removes a group that is no longer used";
     Some(finding("GROUP_MISSED_RECORDS", Certainty::Certain, what, advice))
+}
+
+/// Kafka's clients may commit any offset.
+fn ahead(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
+    let mut offsets = group.offsets.iter().filter_map(|(id, it)| Some((topics.partition(*id)?, it.offset)));
+    let (partition, offset) = offsets.find(|(partition, offset)| *offset > partition.next_offset)?;
+    let (topic, end) = (&topics.get(partition.topic)?.name, partition.next_offset);
+    let what =
+        format!("the group {name:?} has committed offset {offset} for a partition of {topic:?} that ends at {end}");
+    let advice = "the group may skip the records up to this offset: stop its members, and run `seedlog group seek`";
+    Some(finding("GROUP_PAST_THE_END", Certainty::Certain, what, advice))
 }

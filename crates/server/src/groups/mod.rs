@@ -14,7 +14,7 @@ use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     CommitOffsetsRequest, CommitOffsetsResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
-    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, ListGroupsRequest, ListGroupsResponse,
+    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, Group, ListGroupsRequest, ListGroupsResponse,
     PartitionOffset, TopicOffsets,
 };
 use seedlog_auth::Action;
@@ -119,19 +119,31 @@ impl Service {
     /// Any [`ApiError`]; [`ApiError::UnknownGroup`] if the group does not exist.
     pub async fn describe_group(&self, request: DescribeGroupRequest) -> Result<DescribeGroupResponse, ApiError> {
         let name = request.group;
-        self.open_group(&TO_DESCRIBE_A_GROUP, &name)?;
+        let opened = self.open_group(&TO_DESCRIBE_A_GROUP, &name)?;
         self.confirm().await?;
+        let waits = opened.waits_for_joins().await;
         let (groups, topics) = self.monitor().groups();
         let group = groups.get(&name).map(|group| shown::group(&name, group, &topics, |topic| self.may_see(topic)));
+        let group = group.map(|group| Group { is_rebalancing: group.is_rebalancing || waits, ..group });
         Ok(DescribeGroupResponse { group: Some(group.ok_or(ApiError::UnknownGroup { name })?) })
     }
 
     /// # Errors
     /// As [`Service::describe_group`]; [`ApiError::GroupRefused`] while the group has members.
     pub async fn delete_group(&self, request: DeleteGroupRequest) -> Result<DeleteGroupResponse, ApiError> {
-        let deleted = self.open_group(&[Action::Admin], &request.group)?.delete().await;
+        let group = self.open_group(&[Action::Admin], &request.group)?;
+        let deleted = match &request.topic {
+            Some(name) => {
+                let topic = self.open(Action::Consume, name)?.confirmed(None).await?.id();
+                let partitions = self.monitor().groups().1.get(topic).map(|topic| topic.partitions.to_vec());
+                group
+                    .commit(Committer::NonMember, partitions.into_iter().flatten().map(|id| (id, None)).collect())
+                    .await
+            }
+            None => group.delete().await,
+        };
         deleted.map_err(|error| self.produce_error(error, &request.group))?;
-        tracing::info!(group = request.group, "a client has deleted a group");
+        tracing::info!(group = request.group, topic = request.topic, "a client has deleted the offsets of a group");
         Ok(DeleteGroupResponse {})
     }
 }

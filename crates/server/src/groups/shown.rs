@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub fn group(name: &str, group: &log::Group, topics: &Topics, may_see: impl Fn(&str) -> bool) -> Group {
     let generation = &*group.generation;
     let owners = owners(generation, topics);
-    let partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
+    let read = group.offsets.keys().chain(owners.keys()).filter_map(|id| Some(topics.partition(*id)?.topic));
+    let read = read.collect::<BTreeSet<_>>().into_iter().filter_map(|id| topics.get(id));
+    let partitions = read.flat_map(|topic| topic.partitions.iter().copied());
     let partition = |state: &PartitionState| GroupPartition {
         member_id: owners.get(&state.id).copied().unwrap_or_default().to_owned(),
         ..committed(Some(group), state)
@@ -42,7 +44,7 @@ fn owners<'a>(generation: &'a Generation, topics: &Topics) -> BTreeMap<Partition
     owners
 }
 
-/// Sorts ascending `partitions` into their topics, by name, and sets their numbers.
+/// Sorts `partitions`, which ascend within a topic, into their topics, by name, and sets their numbers.
 pub fn by_topic(
     topics: &Topics,
     partitions: impl IntoIterator<Item = PartitionId>,

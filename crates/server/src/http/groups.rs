@@ -109,7 +109,7 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, Failure
 }
 
 pub async fn delete(service: &Service, name: &str) -> Result<Response, Failure> {
-    service.delete_group(DeleteGroupRequest { group: decoded(name)? }).await?;
+    service.delete_group(DeleteGroupRequest { group: decoded(name)?, topic: None }).await?;
     Ok(answer::json(&json!({})))
 }
 

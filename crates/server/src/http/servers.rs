@@ -60,6 +60,8 @@ struct OwnNumbers {
 struct HeldBackJson {
     bytes: u64,
     topics: Vec<String>,
+    what: String,
+    advice: String,
 }
 
 #[derive(Serialize)]
@@ -112,7 +114,12 @@ fn server(server: Server) -> ServerJson {
         heartbeat_ms_least: Some(server.heartbeat_ms_least).filter(|least| *least > 0),
         not_ready: Some(server.not_ready).filter(|why| !why.is_empty()),
         disk_free_bytes: server.disk_free_bytes,
-        held_back: server.held_back.map(|held| HeldBackJson { bytes: held.bytes, topics: held.topics }),
+        held_back: server.held_back.map(|held| HeldBackJson {
+            bytes: held.bytes,
+            topics: held.topics,
+            what: held.what,
+            advice: held.advice,
+        }),
     });
     let gossip = server.gossip.map(gossip);
     let level = |level: u32| Some(level).filter(|level| *level > 0);

@@ -32,6 +32,8 @@ struct SettingsIn {
     token_required: Option<bool>,
     #[serde(default, deserialize_with = "given")]
     mirror_of: Option<String>,
+    #[serde(default, deserialize_with = "given")]
+    cleanup_policy: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -52,6 +54,8 @@ struct List {
     topics: Vec<TopicOut>,
     segments: u32,
     bytes: u64,
+    live_bytes: u64,
+    relocated_bytes: u64,
 }
 
 #[derive(Serialize)]
@@ -64,6 +68,7 @@ struct TopicOut {
     fencing_token: u64,
     token_required: bool,
     mirror_of: String,
+    cleanup_policy: String,
 }
 
 #[derive(Serialize)]
@@ -71,6 +76,7 @@ struct PartitionOut {
     first_offset: u64,
     next_offset: u64,
     bytes: u64,
+    relocated_bytes: u64,
     last_time_ms: i64,
 }
 
@@ -91,8 +97,15 @@ struct PositionOut {
 }
 
 pub async fn list(service: &Service) -> Result<Response, Failure> {
-    let ListTopicsResponse { topics, segments, bytes } = service.list_topics(ListTopicsRequest {}).await?;
-    Ok(answer::json(&List { topics: topics.into_iter().map(shown).collect(), segments, bytes }))
+    let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes } =
+        service.list_topics(ListTopicsRequest {}).await?;
+    Ok(answer::json(&List {
+        topics: topics.into_iter().map(shown).collect(),
+        segments,
+        bytes,
+        live_bytes,
+        relocated_bytes,
+    }))
 }
 
 /// Without a body, the topic gets the default settings.
@@ -141,10 +154,11 @@ fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
         fencing_token: given.fencing_token.map(|Whole(token)| token),
         token_required: given.token_required,
         mirror_of: given.mirror_of,
+        cleanup_policy: given.cleanup_policy,
     })
 }
 
-fn shown(Topic { name, id, partitions, retention, fencing, mirror_of }: Topic) -> TopicOut {
+fn shown(Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy }: Topic) -> TopicOut {
     let Retention { bytes_max, age_ms_max } = retention.unwrap_or_default();
     let Fencing { token: fencing_token, required: token_required } = fencing.unwrap_or_default();
     let partitions = partitions
@@ -153,10 +167,11 @@ fn shown(Topic { name, id, partitions, retention, fencing, mirror_of }: Topic) -
             first_offset: partition.first_offset,
             next_offset: partition.next_offset,
             bytes: partition.bytes,
+            relocated_bytes: partition.relocated_bytes,
             last_time_ms: partition.last_time_ms,
         })
         .collect();
-    TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of }
+    TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy }
 }
 
 /// Parses a body as each of the requests.

@@ -8,13 +8,14 @@ use seedlog_log::{Settings, TopicChange};
 const AGE: &str = "retention.ms";
 const SIZE: &str = "retention.bytes";
 const TIMESTAMPS: &str = "message.timestamp.type";
+const CLEANUP: &str = "cleanup.policy";
 const IN_SYNC: &str = "min.insync.replicas";
 const RECORD_SIZE: &str = "max.message.bytes";
 const CREATE_TIME: &str = "CreateTime";
 const APPEND_TIME: &str = "LogAppendTime";
 
 /// The settings that a client can change.
-pub const CHANGEABLE: [&str; 3] = [AGE, SIZE, TIMESTAMPS];
+pub const CHANGEABLE: [&str; 4] = [AGE, SIZE, TIMESTAMPS, CLEANUP];
 
 pub struct Setting {
     /// The name for a topic. Empty for a setting that only a broker has.
@@ -44,8 +45,8 @@ pub fn all(service: &Service, settings: &Settings) -> Vec<Setting> {
             "the limit applies to each partition, and -1 means no limit"),
         row(TIMESTAMPS, "log.message.timestamp.type", &[CREATE_TIME, APPEND_TIME][settings.shows_append_time as usize],
             "the setting applies to all records of the topic, also to earlier ones"),
-        row("cleanup.policy", "log.cleanup.policy", &"delete",
-            "seedlog does not compact, and a topic that keeps all records holds back the disk space of the others"),
+        row(CLEANUP, "log.cleanup.policy", &settings.cleanup.name(),
+            "with compact alone, the topic keeps all records: seedlog does not remove older values of a key yet"),
         row("compression.type", "compression.type", &"producer",
             "a batch is stored as its producer compressed it"),
         row(RECORD_SIZE, "message.max.bytes", &service.limits().record_bytes_max,
@@ -78,6 +79,7 @@ pub fn set(service: &Service, change: &mut TopicChange, name: &str, value: Optio
     match (name, value) {
         (AGE, _) => change.age_ms_max = limit()?,
         (SIZE, _) => change.bytes_max = limit()?,
+        (CLEANUP, _) => change.cleanup = Some(value.unwrap_or("delete").parse().map_err(|why: String| refuse(&why))?),
         (TIMESTAMPS, None | Some(CREATE_TIME | APPEND_TIME)) => change.shows_append_time = Some(given == APPEND_TIME),
         (TIMESTAMPS, _) => return Err(refuse(&format!("expected {CREATE_TIME} or {APPEND_TIME}"))),
         _ => {

@@ -66,6 +66,24 @@ fn only_a_current_member_of_an_assigned_generation_commits() {
 }
 
 #[test]
+fn a_member_commits_nothing_for_a_topic_that_is_newer_than_its_assignment() {
+    let mut log = Log::new();
+    log.begin("g", 1, &["a1"], 0).and_then(|()| log.assign(1)).unwrap();
+    log.1.create("namesake", TopicChange::default()).unwrap();
+    assert_eq!(log.commit("g", by(1, "a1"), 2, 100), Err(BadGroup::NewTopic.into()));
+    log.begin("g", 2, &["a1"], 0).and_then(|()| log.assign(2)).unwrap();
+    assert_eq!(log.commit("g", by(2, "a1"), 2, 0), Ok(()));
+}
+
+#[test]
+fn a_group_gives_back_the_space_of_members_that_have_all_left() {
+    let mut log = Log::new();
+    for name in ["a", "b", "c", "d", "e"] {
+        log.begin(name, 1, &["a1"], 490_000).and_then(|()| log.begin(name, 2, &[], 0)).unwrap();
+    }
+}
+
+#[test]
 fn a_mirror_moves_only_its_own_offsets_and_only_in_a_mirrored_topic() {
     let mut log = Log::new();
     assert_eq!(log.commit("g", Committer::Mirror, 0, 1), Err(Refusal::NotMirrored));

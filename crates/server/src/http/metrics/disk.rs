@@ -9,10 +9,17 @@ use std::time::Duration;
 const LOOK_MAX: Duration = Duration::from_secs(1);
 
 pub async fn add(page: &mut Page, node: &Monitor) {
-    let live_bytes = node.topics().iter().flat_map(|topic| &topic.partitions).map(|it| it.kept_bytes).sum();
+    let live_bytes = node.live_bytes();
     page.bytes("live", "The size of the records that all topics have now. An estimate after a trim", live_bytes);
-    let help = "Deleted records that take space because other records share their segments. 0 while this is little";
-    page.bytes("held_back", help, node.held_back().map_or(0, |held| held.bytes));
+    let help = "On the leader: dead bytes that it cannot free by itself";
+    page.bytes("held_back", help, node.held_back().map_or(0, |held| held.dead_bytes));
+    let (relocated_bytes, extents) = node.relocated();
+    page.counter(
+        "relocated_bytes",
+        "Live records that were stored again, so that old segments could go",
+        relocated_bytes,
+    );
+    page.gauge("extents", "Stretches of relocated records. At 25,000, relocation ends", extents as u64);
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
     let is_stalled = matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }));

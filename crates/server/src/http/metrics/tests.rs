@@ -47,7 +47,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 53] = [
+const WITH_A_LOG: [(&str, &str); 55] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
@@ -63,6 +63,8 @@ const WITH_A_LOG: [(&str, &str); 53] = [
     ("seedlog_live_bytes", "gauge"),
     ("seedlog_dead_bytes", "gauge"),
     ("seedlog_held_back_bytes", "gauge"),
+    ("seedlog_relocated_bytes", "counter"),
+    ("seedlog_extents", "gauge"),
     ("seedlog_topic_partitions", "gauge"),
     ("seedlog_topic_kept_records", "gauge"),
     ("seedlog_topic_kept_bytes", "gauge"),

@@ -1,0 +1,155 @@
+//! Finds out how much of the log is dead, and which records keep its oldest segment. Reads these for a relocation.
+//!
+//! The callers pass the topics after a committed and durable entry, and the index of this entry.
+
+use crate::chunk::Chunk;
+use crate::error::ReadError;
+use crate::offset_table::OffsetTable;
+use crate::reader::Reader;
+use crate::state::extents::Extents;
+use crate::state::partition::{PartitionId, PartitionState};
+use crate::state::relocation::Relocation;
+use crate::state::topics::Topics;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// More than an extent takes in the log beside its records. These bytes count as live, because no relocation frees them.
+const EXTENT_BYTES: u64 = 384;
+
+/// What the log's bytes are used for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Space {
+    pub live_bytes: u64,
+    /// Trimmed and relocated records, refused batches, and commands.
+    pub dead_bytes: u64,
+    /// The index after the oldest segment. `None` if this segment is still open.
+    pub oldest_end: Option<u64>,
+    /// The live records of the oldest segment, in the order in which they must be relocated.
+    pub needs: Vec<Need>,
+}
+
+/// Consecutive records of a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Need {
+    pub partition: PartitionId,
+    pub offsets: Range<u64>,
+    /// About the length of their frames.
+    pub bytes: u64,
+}
+
+/// For each partition, a trim point and about the length of the frames before it. [`PartitionState::kept_bytes`] would
+/// not do: after records of different sizes it is far off, and relocation would never begin or never end.
+#[derive(Debug, Default)]
+pub struct TrimmedBytes(BTreeMap<PartitionId, (u64, u64)>);
+
+impl Reader {
+    /// About the length of the entries before the entry `index`. Reads no file.
+    pub fn bytes_before(&self, index: u64) -> u64 {
+        let table = self.segments.table();
+        let Some(at) = table.find(index) else { return 0 };
+        let (active, closed) = (&table.active, table.segments[..at].iter().map(|segment| segment.bytes).sum::<u64>());
+        let is_active = (active.first_index..active.next_index()).contains(&index);
+        closed + if is_active { active.index.get((index - active.first_index) as u32).position } else { 0 }
+    }
+
+    /// `trimmed` saves the reads for the partitions that were not trimmed since the last call.
+    ///
+    /// # Errors
+    /// If a segment with a trim point, or an offset table, cannot be read.
+    pub fn space(&self, topics: &Topics, index: u64, trimmed: &mut TrimmedBytes) -> Result<Space, ReadError> {
+        let (oldest_end, after_oldest, log_bytes) = self.segments.with_table(|table| {
+            let end = table.segments[..table.begun_by(index)].get(1).map(|second| second.first_index);
+            let offsets = end.map(|_| self.segments.offset_table(table, 1)).transpose()?;
+            Ok((end, offsets.unwrap_or_else(|| OffsetTable::of(topics).into()), self.bytes_before(index)))
+        })?;
+        trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|partition| partition.first_offset == known.0));
+        let (mut live_bytes, mut needs) = (topics.extents() as u64 * EXTENT_BYTES, Vec::<Need>::new());
+        for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
+            let &PartitionState { id, first_offset, .. } = partition;
+            let trimmed_bytes = match trimmed.0.get(&id) {
+                Some((_, bytes)) => *bytes,
+                None => self.bytes_before_offset(topics, id, first_offset, false)?,
+            };
+            trimmed.0.insert(id, (first_offset, trimmed_bytes));
+            live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
+
+            let (extents, end) = (topics.extents_of(id), after_oldest.end(id));
+            let spans = extents.into_iter().flat_map(Extents::spans);
+            let relocated = spans.filter(|(it, ..)| oldest_end.is_none_or(|end| it.index < end));
+            let in_place = (
+                topics.first_in_place(partition)..end.next_offset.min(partition.next_offset),
+                extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes,
+            );
+            let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place]);
+            for (offsets, bytes) in all.filter(|(offsets, _)| !offsets.is_empty()) {
+                let bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes)).saturating_add(EXTENT_BYTES);
+                match needs.last_mut() {
+                    Some(last) if (last.partition, last.offsets.end) == (id, offsets.start) => {
+                        (last.offsets.end, last.bytes) = (offsets.end, last.bytes.saturating_add(bytes));
+                    }
+                    _ => {
+                        needs.push(Need { partition: id, offsets: offsets.start.max(first_offset)..offsets.end, bytes })
+                    }
+                }
+            }
+        }
+        Ok(Space { live_bytes, dead_bytes: log_bytes.saturating_sub(live_bytes), oldest_end, needs })
+    }
+
+    /// Reads the first of `offsets`, which the partition must have: one batch, and further ones up to `bytes_max` bytes
+    /// of frames. Returns their relocation and its body. `earlier` is the relocation that ends where this one begins.
+    ///
+    /// # Errors
+    /// As [`Reader::batches`].
+    pub fn relocation(
+        &self,
+        topics: &Topics,
+        Need { partition, offsets, .. }: Need,
+        earlier: Option<&Relocation>,
+        bytes_max: usize,
+    ) -> Result<(Relocation, Bytes), ReadError> {
+        let bytes_before = match earlier.filter(|it| (it.partition, it.to) == (partition, offsets.start)) {
+            Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes.into()),
+            None => self.bytes_before_offset(topics, partition, offsets.start, true)?,
+        };
+        let (frames, mut bytes) = (self.record_frames(&topics.location(partition), offsets, bytes_max)?, 0);
+        let fitting = frames.iter().take_while(|frame| {
+            bytes += frame.header.frame_length();
+            bytes <= bytes_max
+        });
+        Ok(Relocation::of(&frames[..fitting.count().max(1)], bytes_before))
+    }
+
+    /// [`PartitionState::appended_bytes`] before the batch with `offset`. Unless `is_exact`, the index gives the lengths
+    /// of frames, and includes the headers of write batches.
+    fn bytes_before_offset(
+        &self,
+        topics: &Topics,
+        partition: PartitionId,
+        offset: u64,
+        is_exact: bool,
+    ) -> Result<u64, ReadError> {
+        match topics.extents_of(partition).map(|extents| (extents, extents.find(offset))) {
+            _ if offset == 0 => return Ok(0),
+            Some((_, Some((extent, _)))) => return self.bytes_before_relocated(partition, extent, offset, is_exact),
+            Some((extents, None)) if offset == extents.end_offset => return Ok(extents.end_bytes),
+            _ => {}
+        }
+        let (_, segment, row) = self.in_place(partition, offset)?;
+        let mut bytes = self
+            .segments
+            .with_table(|table| {
+                let purged = ReadError::Purged { index: segment.first_index, first_index: table.first_index() };
+                Ok(self.segments.offset_table(table, table.find(segment.first_index).ok_or(purged)?)?.end(partition))
+            })?
+            .appended_bytes;
+        for row in (0..row).filter(|row| segment.index.get(*row).partition == partition) {
+            bytes = bytes.saturating_add(match if is_exact { Chunk::header(&segment, row)? } else { None } {
+                Some(header) => header.frame_length() as u64,
+                None => segment.index.get(row + 1).position.saturating_sub(segment.index.get(row).position),
+            });
+        }
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads relocated records.
+//!
+//! A relocation entry can have 4 MiB, so a reader takes only a part of it. The rows at the start of the entry are hints
+//! then, and each frame has its own checksums. If a frame is not the expected one, the reader checks the whole entry.
+
+use crate::chunk::{Chunk, has_record, lacks_record};
+use crate::error::ReadError;
+use crate::reader::Reader;
+use crate::segment::files::Segment;
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame};
+use crate::state::codec;
+use crate::state::command::Command;
+use crate::state::extents::{Extent, Extents};
+use crate::state::partition::PartitionId;
+use crate::state::relocation::{RELOCATION_HEAD_BYTES_MAX, Relocation};
+use bytes::{Buf as _, Bytes};
+use std::ops::Range;
+
+impl Reader {
+    /// Frames with the first of `offsets`, from one extent: at least one, and about `bytes_max` bytes.
+    pub(crate) fn relocated(
+        &self,
+        partition: PartitionId,
+        extents: &Extents,
+        offsets: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, ReadError> {
+        let trimmed = || ReadError::Trimmed { offset: offsets.start, first_offset: extents.list[0].first_offset };
+        let (extent, end) = extents.find(offsets.start).ok_or_else(trimmed)?;
+        let offsets = offsets.start..offsets.end.min(end);
+        Ok(self.read_extent(partition, extent, offsets, Some(bytes_max))?.1)
+    }
+
+    /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the batch with `offset`. Unless
+    /// `is_checked`, damage can make the result wrong.
+    pub(crate) fn bytes_before_relocated(
+        &self,
+        partition: PartitionId,
+        extent: Extent,
+        offset: u64,
+        is_checked: bool,
+    ) -> Result<u64, ReadError> {
+        if offset == extent.first_offset {
+            return Ok(extent.bytes_before);
+        }
+        Ok(self.read_extent(partition, extent, offset..offset + 1, (!is_checked).then_some(0))?.0)
+    }
+
+    /// Returns the appended bytes before the frames, and the frames. Without `bytes_max`, reads the whole entry.
+    fn read_extent(
+        &self,
+        partition: PartitionId,
+        Extent { index, .. }: Extent,
+        offsets: Range<u64>,
+        bytes_max: Option<usize>,
+    ) -> Result<(u64, Vec<Frame>), ReadError> {
+        let segment = self.segments.find(|segment| segment.first_index <= index)?;
+        let purged = || ReadError::Purged { index, first_index: self.first_index() };
+        let segment = segment.filter(|segment| index < segment.next_index()).ok_or_else(purged)?;
+        if let Some(bytes_max) = bytes_max
+            && let Some((bytes_before, part)) = read_part(&segment, index, &offsets, bytes_max)?
+            && let Some(found) = frames_of(part, bytes_before, partition, &offsets)
+        {
+            return Ok(found);
+        }
+        let payload = Chunk::default().frame(&self.segments, &segment, index, index + 1, usize::MAX)?.payload;
+        let whole = head(&payload).map(|(relocation, length)| (relocation.bytes_before, payload.slice(length..)));
+        let found = whole.and_then(|(bytes_before, body)| frames_of(body, bytes_before, partition, &offsets));
+        found.ok_or_else(|| lacks_record(&segment))
+    }
+}
+
+/// The relocation at the start of a payload, and its length.
+fn head(payload: &[u8]) -> Option<(Relocation, usize)> {
+    match codec::decode_start(payload)? {
+        (Command::Relocate(relocation), rest) => Some((relocation, payload.len() - rest.len())),
+        _ => None,
+    }
+}
+
+/// The frames between two rows of the entry `index`, and the appended bytes before them.
+fn read_part(
+    segment: &Segment,
+    index: u64,
+    offsets: &Range<u64>,
+    bytes_max: usize,
+) -> Result<Option<(u64, Bytes)>, ReadError> {
+    let row = (index - segment.first_index) as u32;
+    let Some(header) = Chunk::header(segment, row)? else { return Ok(None) };
+    let payload_at = segment.index.get(row).position + FRAME_HEADER_BYTES as u64;
+    let first_bytes = Chunk::unchecked(segment, payload_at, RELOCATION_HEAD_BYTES_MAX)?;
+    let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = head(&first_bytes) else { return Ok(None) };
+    let (earlier, later) = rows.split_at(rows.partition_point(|(offset, _)| *offset <= offsets.start));
+    let start = earlier.last().map_or(0, |(_, position)| *position as usize);
+    let is_far = |(offset, position): &&(u64, u32)| {
+        *offset >= offsets.end || (*position as usize).saturating_sub(start) >= bytes_max
+    };
+    let body_bytes = (header.payload_length as usize).saturating_sub(head_bytes);
+    let end = later.iter().find(is_far).map_or(body_bytes, |(_, position)| body_bytes.min(*position as usize));
+    let part = Chunk::unchecked(segment, payload_at + (head_bytes + start) as u64, end.saturating_sub(start))?;
+    Ok(Some((bytes_before.saturating_add(start as u64), part)))
+}
+
+/// The frames of `bytes` that have the first of `offsets`, and the appended bytes before them. `None` if a frame is
+/// damaged, or if none has the first offset.
+fn frames_of(
+    mut bytes: Bytes,
+    mut bytes_before: u64,
+    partition: PartitionId,
+    offsets: &Range<u64>,
+) -> Option<(u64, Vec<Frame>)> {
+    let (mut frames, mut offset) = (Vec::new(), offsets.start);
+    while !bytes.is_empty() && offset < offsets.end {
+        let frame = Frame::decode(&bytes, 0, 0).ok()?;
+        bytes.advance(frame.header.frame_length());
+        if frames.is_empty() && frame.header.placement.next_offset() <= offset {
+            bytes_before = bytes_before.saturating_add(frame.header.frame_length() as u64);
+            continue;
+        }
+        offset = has_record(&frame, partition, offset).then_some(frame.header.placement.next_offset())?;
+        frames.push(frame);
+    }
+    (!frames.is_empty()).then_some((bytes_before, frames))
+}

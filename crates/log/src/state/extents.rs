@@ -1,0 +1,143 @@
+//! Where the relocated records of a partition are.
+
+use crate::state::partition::{PartitionId, PartitionState};
+use crate::state::relocation::Relocation;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The most extents of all partitions. They take about 600 KB of a checkpoint.
+pub const EXTENTS_MAX: usize = 25_000;
+
+/// Consecutive records in one relocation entry. They end where the next extent begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extent {
+    /// A batch begins here.
+    pub first_offset: u64,
+    /// [`PartitionState::appended_bytes`] before this batch.
+    pub bytes_before: u64,
+    /// No record has a larger timestamp.
+    pub timestamp_ms_max: u64,
+    /// The index of the entry.
+    pub index: u64,
+}
+
+/// The extents of a partition. They cover it without a gap, from its trim point to `end_offset`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Extents {
+    pub list: Vec<Extent>,
+    /// From here on, the records are in the entries that appended them.
+    pub end_offset: u64,
+    pub end_bytes: u64,
+}
+
+/// Where the records of a partition are, according to one state of the fold. A later relocation and a purge can make
+/// it outdated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Location {
+    pub(crate) partition: PartitionId,
+    pub(crate) extents: Option<Arc<Extents>>,
+}
+
+/// A partition without relocated records.
+impl From<PartitionId> for Location {
+    fn from(partition: PartitionId) -> Location {
+        Location { partition, extents: None }
+    }
+}
+
+impl Location {
+    /// The extents, unless the record is in the entry that appended it.
+    pub(crate) fn relocated(&self, offset: u64) -> Option<&Extents> {
+        self.extents.as_deref().filter(|extents| offset < extents.end_offset)
+    }
+}
+
+impl Extents {
+    /// Each extent with its offsets, and with the appended bytes before and after them.
+    pub fn spans(&self) -> impl Iterator<Item = (&Extent, Range<u64>, Range<u64>)> {
+        let ends = self.starts().skip(1);
+        let spans = self.list.iter().zip(ends);
+        spans.map(|(it, (offset, bytes))| (it, it.first_offset..offset, it.bytes_before..bytes))
+    }
+
+    /// The offset and the appended bytes at the start of each extent, and at the end of the last one.
+    pub fn starts(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.list.iter().map(|it| (it.first_offset, it.bytes_before)).chain([(self.end_offset, self.end_bytes)])
+    }
+
+    /// The extent that has `offset`, and the offset after it.
+    pub fn find(&self, offset: u64) -> Option<(Extent, u64)> {
+        let after = self.list.partition_point(|extent| extent.first_offset <= offset);
+        let end = self.list.get(after).map_or(self.end_offset, |next| next.first_offset);
+        Some((self.list[after.checked_sub(1)?], end)).filter(|_| offset < end)
+    }
+
+    /// The extents after the relocation in the entry `index`: the newest copy counts. `None` if the partition does not
+    /// have these records, or if they would leave a gap.
+    pub fn with(&self, partition: &PartitionState, relocation: &Relocation, index: u64) -> Option<Extents> {
+        let &Relocation { from, to, bytes_before, bytes, timestamp_ms_max, .. } = relocation;
+        let is_live = from < to && partition.first_offset < to && to <= partition.next_offset;
+        if !is_live || from > self.end_offset.max(partition.first_offset) {
+            return None;
+        }
+        let bytes_after = bytes_before.saturating_add(bytes.into());
+        let earlier = self.list.iter().copied().take_while(|extent| extent.first_offset < from);
+        let new = Extent { first_offset: from, bytes_before, timestamp_ms_max, index };
+        let rest = self.find(to).map(|(old, _)| Extent { first_offset: to, bytes_before: bytes_after, ..old });
+        let later = self.list.iter().copied().skip_while(|extent| extent.first_offset <= to);
+        let (end_offset, end_bytes) =
+            if to < self.end_offset { (self.end_offset, self.end_bytes) } else { (to, bytes_after) };
+        let mut changed =
+            Extents { list: earlier.chain([new]).chain(rest).chain(later).collect(), end_offset, end_bytes };
+        changed.trim(partition.first_offset);
+        Some(changed)
+    }
+
+    /// Drops the extents that end at or before `first_offset`.
+    pub fn trim(&mut self, first_offset: u64) {
+        let trimmed = self.spans().take_while(|(_, offsets, _)| offsets.end <= first_offset).count();
+        self.list.drain(..trimmed);
+    }
+
+    /// Whether the fold can have computed these decoded extents.
+    pub fn is_consistent(&self, partition: &PartitionState) -> bool {
+        self.spans().next().is_some_and(|(_, offsets, _)| offsets.contains(&partition.first_offset))
+            && self.spans().all(|(_, offsets, _)| !offsets.is_empty())
+            && self.end_offset <= partition.next_offset
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        /// The model has the entry of each offset.
+        #[test]
+        fn the_newest_copy_of_each_live_record_counts(steps in prop::collection::vec((0..24u64, 0..24u64, 0..8u8), 0..40)) {
+            let mut partition = PartitionState { next_offset: 20, ..PartitionState::default() };
+            let (mut extents, mut model) = (Extents::default(), [None; 20]);
+            for (index, (from, to, kind)) in (0..).zip(steps) {
+                if kind == 0 {
+                    partition.trim(from / 2);
+                    extents.trim(partition.first_offset);
+                    continue;
+                }
+                let first = partition.first_offset as usize;
+                let has_no_gap = model.iter().take(from as usize).skip(first).all(Option::is_some);
+                let is_valid = has_no_gap && from.max(first as u64) < to && to <= 20;
+                let changed = extents.with(&partition, &Relocation { from, to, ..Relocation::default() }, index);
+                prop_assert_eq!(changed.is_some(), is_valid);
+                if let Some(changed) = changed {
+                    prop_assert!(changed.is_consistent(&partition));
+                    extents = changed;
+                    model[from as usize..to as usize].fill(Some(index));
+                }
+                let found: Vec<_> = (first as u64..20).map(|at| extents.find(at).map(|(it, _)| it.index)).collect();
+                prop_assert_eq!(&found[..], &model[first..]);
+            }
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! [`HeldBack`]: why relocation cannot free disk space.
+
+/// The leader cannot free disk space by itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldBack {
+    pub obstacle: Obstacle,
+    pub dead_bytes: u64,
+    /// The topics whose records are in the way, the largest first.
+    pub topics: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The disk is full, and nearly all records are live.
+    AllLive,
+    /// A disk has no room for the live records of the oldest segment.
+    NoRoom { needed_bytes: u64, room_bytes: u64 },
+    /// The log has [`seedlog_log::EXTENTS_MAX`] extents.
+    Extents,
+}

@@ -1,0 +1,236 @@
+//! Relocation: the leader appends the live records of its oldest segment again, so that the ordinary purge can remove
+//! this segment on all nodes. So an old record does not keep the dead bytes of all later segments on the disk.
+//!
+//! The fold takes the newest copy of a record, so two leaders may relocate the same records.
+
+use crate::held_back::{HeldBack, Obstacle};
+use crate::leader::Leading;
+use crate::monitor::Monitor;
+use crate::node::Node;
+use crate::peer::budget::payload_bytes_max;
+use crate::storage::disk_space::room_to_free;
+use bytes::Bytes;
+use seedlog_log::{
+    Command, EXTENTS_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError, Reader,
+    Relocation, Space, State, TrimmedBytes,
+};
+use seedlog_runtime::{blocking, buggify, clock, select};
+use std::collections::BTreeMap;
+use std::error::Error;
+
+/// The leader relocates when the dead bytes exceed the live ones, and so many segments.
+const DEAD_SEGMENTS_MIN: u64 = 16;
+/// When the dead bytes exceed the free space, the leader rewrites up to so many live bytes to free one dead byte.
+const LIVE_PER_DEAD_MAX: u64 = 64;
+/// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
+const ENTRY_BYTES_MIN: u64 = 256 << 10;
+/// The most entries that are under way at a time.
+const ENTRIES_MAX: usize = 256;
+/// [`HeldBack`] names so many topics.
+const TOPICS_MAX: usize = 10;
+
+impl Monitor {
+    /// Only the leader knows this.
+    pub fn held_back(&self) -> Option<HeldBack> {
+        self.node.group.held_back.borrow().clone()
+    }
+
+    /// The length of all frames that were ever relocated, and the number of extents now.
+    pub fn relocated(&self) -> (u64, usize) {
+        let state = &self.node.applied().state;
+        (state.relocated_bytes, state.topics.extents())
+    }
+}
+
+enum Step {
+    Relocated,
+    Idle(Option<HeldBack>),
+}
+
+struct Relocator {
+    node: Node,
+    trimmed: TrimmedBytes,
+    /// Whether all nodes have closed their newest segment since the space became short.
+    has_closed: bool,
+}
+
+/// The caller drops this future when the node stops.
+pub async fn run(node: Node) {
+    let mut freed = node.freed().subscribe();
+    let mut relocator = Relocator { node: node.clone(), trimmed: TrimmedBytes::default(), has_closed: false };
+    loop {
+        drop(freed.borrow_and_update());
+        let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
+        let held_back = match if leads { relocator.step().await } else { Ok(Step::Idle(None)) } {
+            Ok(Step::Relocated) => continue,
+            Ok(Step::Idle(held_back)) => held_back,
+            Err(error) => {
+                tracing::debug!(%error, "cannot relocate records now; trying again");
+                None
+            }
+        };
+        node.group.held_back.send(held_back);
+        node.progress().wait_for(|applied| applied.kept_records > 0).await;
+        select! {
+            _ = freed.changed() => {}
+            () = clock::sleep(node.config().retention_check) => {}
+        }
+    }
+}
+
+impl Relocator {
+    async fn step(&mut self) -> Result<Step, Box<dyn Error + Send + Sync>> {
+        let node = &self.node.clone();
+        let (config, monitor, reader) = (node.config(), node.monitor(), node.log_store().reader().clone());
+        let (state, last) = {
+            let applied = node.applied();
+            (State { topics: applied.state.topics.clone(), ..State::default() }, applied.last)
+        };
+        let (index, segment_bytes) = (last.map_or(0, |last| last.index), config.log.segment_bytes_max);
+        let (free_bytes, follower) = (monitor.disk_free_bytes().unwrap_or(u64::MAX), monitor.blocked_by_full_disks());
+        let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(config.reserve_bytes) };
+        let (is_full, is_forced) = (follower.is_some() || monitor.is_disk_full(), buggify!("early_relocation"));
+        let (dead_min, worth_min) = (segment_bytes.saturating_mul(DEAD_SEGMENTS_MIN), (segment_bytes / 2).min(1 << 20));
+        if !is_forced && reader.bytes_before(index) <= dead_min.min(room.max(worth_min)) {
+            self.has_closed = false;
+            return Ok(Step::Idle(None));
+        }
+
+        node.durable(last).await?;
+        let (mut trimmed, topics, reading) = (std::mem::take(&mut self.trimmed), state.topics.clone(), reader.clone());
+        let space;
+        (space, self.trimmed) = blocking(move || (reading.space(&topics, index, &mut trimmed), trimmed)).await;
+        let Space { live_bytes, dead_bytes, oldest_end, needs } = self.repaired(space).await?;
+        let is_short = dead_bytes > room.max(worth_min).max(live_bytes / LIVE_PER_DEAD_MAX);
+        self.has_closed &= is_short;
+        let held_back =
+            |obstacle, sizes: Vec<_>| Some(HeldBack { obstacle, dead_bytes, topics: largest(&state, sizes) });
+        if !(is_short || is_forced || dead_bytes > dead_min.max(live_bytes)) {
+            let sizes = state.topics.partitions().map(|it| (it.id, it.kept_bytes));
+            let is_in_the_way = is_full && live_bytes > dead_bytes;
+            return Ok(Step::Idle(is_in_the_way.then(|| held_back(Obstacle::AllLive, sizes.collect())).flatten()));
+        }
+        // Without live records, the purge is about to remove the segment.
+        if needs.is_empty() || (!is_short && self.is_needed_by_a_member(oldest_end)) {
+            return Ok(Step::Idle(None));
+        }
+
+        let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
+        let needed_bytes = needs.iter().map(|need| need.bytes).fold(0, u64::saturating_add);
+        let rooms = follower.iter().map(|full| room_to_free(full.free_bytes, full.reserve_bytes));
+        let room_bytes = rooms.fold(room_to_free(free_bytes, config.reserve_bytes), u64::min);
+        if needed_bytes > room_bytes {
+            return Ok(Step::Idle(held_back(Obstacle::NoRoom { needed_bytes, room_bytes }, sizes)));
+        }
+
+        let is_late = is_short || dead_bytes / 9 > dead_min.max(live_bytes) / 8;
+        let limits = self.limits(&state, live_bytes, needs.len(), is_late, (room_bytes - needed_bytes).min(room));
+        let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
+        let planning = state.clone();
+        let payloads = blocking(move || read(&reader, planning, needs, limits, begins_segment)).await;
+        let payloads = self.repaired(payloads).await?;
+        if payloads.is_empty() {
+            let sizes = state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(it.kept_bytes)));
+            return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
+        }
+        // The state machine would copy the topics while this task has them.
+        drop(state);
+        let mut proposed = Vec::new();
+        for payload in payloads {
+            proposed.push(node.propose_here(None, true, payload.into()).await?);
+        }
+        for pending in proposed {
+            pending.applied().await?;
+        }
+        self.has_closed |= begins_segment;
+        Ok(Step::Relocated)
+    }
+
+    /// After damage, waits for its repair.
+    async fn repaired<T>(&self, read: Result<T, ReadError>) -> Result<T, ReadError> {
+        if let Some(error) = read.as_ref().err().filter(|error| error.index_at().is_some()) {
+            // The repair logs why it fails.
+            let _ = self.node.log_store().wait_for_repair(error, &mut 0).await;
+        }
+        read
+    }
+
+    /// Whether a member catches up with the entries of the oldest segment. A purge would make it begin again.
+    fn is_needed_by_a_member(&self, oldest_end: Option<u64>) -> bool {
+        let (monitor, full) = (self.node.monitor(), self.node.peers().contact().full());
+        let status = monitor.status();
+        let others = status.members.iter().filter(|it| it.node_id != status.node_id && !full.contains_key(&it.node_id));
+        others
+            .filter(|it| monitor.is_reachable(it.node_id))
+            .any(|it| Some(it.matched_index.map_or(0, |at| at + 1)) < oldest_end)
+    }
+
+    /// `spare_bytes` is the room for records that need no relocation yet.
+    fn limits(&self, state: &State, live_bytes: u64, needs: usize, is_late: bool, spare_bytes: u64) -> Limits {
+        let config = self.node.config();
+        // A follower that has not said that it is full has room for this much.
+        let step_max = (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2);
+        let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
+        let is_crowded = state.topics.extents() > EXTENTS_MAX / 2;
+        let wanted = if is_crowded { entry_max } else { (live_bytes / (EXTENTS_MAX as u64 / 4)).max(ENTRY_BYTES_MIN) };
+        let entry = if buggify!("small_relocation") { 1 } else { wanted.min(entry_max).min(step_max) };
+        let ahead = if is_crowded { entry } else { entry.min(config.log.segment_bytes_max / 4 / needs as u64) };
+        Limits { step: if is_late { step_max } else { entry }, entry, ahead: ahead.min(spare_bytes / needs as u64) }
+    }
+}
+
+/// In bytes of frames.
+#[derive(Clone, Copy)]
+struct Limits {
+    step: u64,
+    entry: u64,
+    /// An entry with fewer bytes also takes later records of its partition. Otherwise each segment would add an extent
+    /// for each partition.
+    ahead: u64,
+}
+
+/// The payloads of one step. The fold would accept each of them after `state`.
+fn read(
+    reader: &Reader,
+    mut state: State,
+    needs: Vec<Need>,
+    limits: Limits,
+    mut begins_segment: bool,
+) -> Result<Vec<Bytes>, ReadError> {
+    let (topics, mut payloads, mut bytes, mut last) = (state.topics.clone(), Vec::new(), 0, None::<Relocation>);
+    for mut need in needs {
+        let next_offset = topics.partition(need.partition).map_or(0, |partition| partition.next_offset);
+        loop {
+            let done = last.as_ref().filter(|last| last.partition == need.partition).map_or(0, |last| last.to);
+            need.offsets.start = need.offsets.start.max(done);
+            if need.offsets.is_empty() || bytes >= limits.step || payloads.len() == ENTRIES_MAX {
+                break;
+            }
+            let (end, bytes_max) =
+                if need.bytes < limits.ahead { (next_offset, limits.ahead) } else { (need.offsets.end, limits.entry) };
+            let wanted = Need { offsets: need.offsets.start..end, ..need };
+            let (relocation, body) = reader.relocation(&topics, wanted, last.as_ref(), bytes_max as usize)?;
+            if !matches!(state.try_out(Command::Relocate(relocation.clone())), Ok(Outcome::Relocated { .. })) {
+                break;
+            }
+            (bytes, need.bytes) = (bytes + body.len() as u64, need.bytes.saturating_sub(body.len() as u64));
+            payloads.push(
+                Relocation { begins_segment: std::mem::take(&mut begins_segment), ..relocation.clone() }.payload(&body),
+            );
+            last = Some(relocation);
+        }
+    }
+    Ok(payloads)
+}
+
+/// The names of the topics with the largest sums, for sizes of partitions.
+fn largest(state: &State, sizes: Vec<(u32, u64)>) -> Vec<String> {
+    let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
+    for (partition, bytes) in sizes.into_iter().filter(|(_, bytes)| *bytes > 0) {
+        let topic = state.topics.partition(partition).and_then(|partition| state.topics.get(partition.topic));
+        topic.into_iter().for_each(|topic| *sums.entry(&topic.name).or_default() += bytes);
+    }
+    let mut sums: Vec<_> = sums.into_iter().collect();
+    sums.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+    sums.into_iter().take(TOPICS_MAX).map(|(name, _)| name.to_owned()).collect()
+}
