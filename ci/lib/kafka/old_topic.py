@@ -8,7 +8,7 @@ import threading
 
 from nodes import SEEDLOG, Cluster
 
-SEGMENT_BYTES, LIMIT_BYTES, RECORD_BYTES = 4 << 20, 64 << 20, 1024
+SEGMENT_BYTES, LIMIT_BYTES, RECORD_BYTES = 4 << 20, 32 << 20, 1024
 FLAGS = [f"--segment-bytes-max={SEGMENT_BYTES}", "--heartbeat-ms=500"]
 # Twenty times the limit.
 RECORDS = 20 * LIMIT_BYTES // RECORD_BYTES

@@ -90,7 +90,10 @@ impl Relocator {
         let (free_bytes, follower) = (monitor.disk_free_bytes().unwrap_or(u64::MAX), monitor.blocked_by_full_disks());
         let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(config.reserve_bytes) };
         let (is_full, is_forced) = (follower.is_some() || monitor.is_disk_full(), buggify!("early_relocation"));
-        let (dead_min, worth_min) = (segment_bytes.saturating_mul(DEAD_SEGMENTS_MIN), (segment_bytes / 2).min(1 << 20));
+        let (usual_min, worth_min) =
+            (segment_bytes.saturating_mul(DEAD_SEGMENTS_MIN), (segment_bytes / 2).min(1 << 20));
+        // A full follower that the majority does not need is no reason to rewrite more bytes than are freed.
+        let dead_min = if node.peers().contact().full().is_empty() { usual_min } else { worth_min };
         if !is_forced && reader.bytes_before(index) <= dead_min.min(room.max(worth_min)) {
             self.has_closed = false;
             return Ok(Step::Idle(None));
@@ -223,7 +226,7 @@ fn read(
     Ok(payloads)
 }
 
-/// The names of the topics with the largest sums, for sizes of partitions.
+/// The names of the topics with the largest sums, for sizes of partitions. Much smaller topics are left out.
 fn largest(state: &State, sizes: Vec<(u32, u64)>) -> Vec<String> {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     for (partition, bytes) in sizes.into_iter().filter(|(_, bytes)| *bytes > 0) {
@@ -232,5 +235,10 @@ fn largest(state: &State, sizes: Vec<(u32, u64)>) -> Vec<String> {
     }
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
-    sums.into_iter().take(TOPICS_MAX).map(|(name, _)| name.to_owned()).collect()
+    let least = sums.first().map_or(0, |(_, bytes)| bytes / 10);
+    sums.into_iter()
+        .take_while(|(_, bytes)| *bytes >= least)
+        .take(TOPICS_MAX)
+        .map(|(name, _)| name.to_owned())
+        .collect()
 }

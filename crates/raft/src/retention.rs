@@ -26,7 +26,7 @@ struct Uncounted {
 pub async fn follow(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
-    let mut checked = BTreeMap::new();
+    let (mut checked, mut freed) = (BTreeMap::new(), node.freed().subscribe());
     loop {
         select! {
             _ = node.stopped() => return,
@@ -49,6 +49,8 @@ pub async fn follow(node: Node) {
         }
         select! {
             _ = node.stopped() => return,
+            // Also after each new segment: a fast producer would fill many of them within a second.
+            _ = freed.changed() => {}
             () = clock::sleep(every) => {}
         }
     }

@@ -5,7 +5,8 @@ use seedlog_api::v1::HeldBack;
 use seedlog_log::EXTENTS_MAX;
 use seedlog_raft::Obstacle;
 
-const DELETE: &str = "delete records of these topics with `seedlog topic trim` or `seedlog topic set --max-age`";
+const DELETE: &str =
+    "delete records of these topics with `seedlog topic trim`, and limit them with `seedlog topic set`";
 
 impl Service {
     /// Names only the topics that the caller may see.
@@ -16,9 +17,13 @@ impl Service {
         let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
         let dead = format!("deleted records still take {}", mib(held.dead_bytes));
         let (what, other_way) = match held.obstacle {
-            Obstacle::AllLive => {
-                (format!("the disk is full of live records, most of them of: {names}"), "enlarge the disks")
-            }
+            Obstacle::AllLive => (
+                format!(
+                    "the disk is full, and the log has only {} of dead bytes; the largest topics: {names}",
+                    mib(held.dead_bytes)
+                ),
+                "enlarge the disks, or remove the files of other programs",
+            ),
             Obstacle::NoRoom { needed_bytes, room_bytes } => {
                 let (needed, room) = (mib(needed_bytes), mib(room_bytes));
                 let why = format!(
@@ -28,11 +33,11 @@ impl Service {
             }
             Obstacle::Extents => {
                 let why = format!(
-                    "the relocated records have reached the limit of {EXTENTS_MAX} extents, most of them of: {names}"
+                    "the relocated records have reached the limit of {EXTENTS_MAX} extents; the largest topics: {names}"
                 );
                 (format!("{dead}, because {why}"), "move these topics to another cluster")
             }
         };
-        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{DELETE}, or {other_way}") })
+        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{other_way}; or {DELETE}") })
     }
 }

@@ -136,7 +136,8 @@ pub fn retention_text(topic: &Topic) -> String {
         (age @ Some(_), bytes) | (age, bytes @ Some(_)) if topic.cleanup_policy != KEEPS_ALL => {
             age.into_iter().chain(bytes).collect::<Vec<_>>().join(", ")
         }
-        _ => "all records are kept".to_owned(),
+        (None, None) => "all records are kept".to_owned(),
+        _ => "all records are kept; the limits apply only with --cleanup-policy compact,delete".to_owned(),
     };
     match &*topic.cleanup_policy {
         "delete" => limits,

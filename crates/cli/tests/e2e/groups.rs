@@ -153,3 +153,29 @@ fn the_leader_deletes_an_idle_group_and_keeps_one_with_a_member() {
     let groups = within(SOON, || Some(user.json("group list")["groups"].take()).filter(|it| it[1].is_null()));
     assert_eq!(groups[0]["name"], "g");
 }
+
+#[test]
+fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a_topic() {
+    let (_node, user) = start(&[]);
+    let mut member = follow(&user, "consume -t t -g g -f --from latest -n 1");
+    within(SOON, || (owned(&user) == 1).then_some(()));
+    user.must("topic set t --partitions 3");
+    user.must("produce -t t -p 2 -m x");
+    assert!(within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
+    assert_eq!(followed(&user, 1), ["x"]);
+    user.must("consume -t default -g g");
+    user.must("group delete g -t t --yes");
+    assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");
+}
+
+#[test]
+fn a_group_that_waits_for_a_member_says_so() {
+    let (node, user) = start(&[]);
+    let stopped = follow(&user, "consume -t t -g g -f --session-timeout 10m");
+    within(SOON, || (owned(&user) == 1).then_some(()));
+    assert_eq!(user.json("group describe g")["is_rebalancing"], false);
+    signal("STOP", &stopped.child.id().to_string());
+    let other = User::of(&node.rpc);
+    let _waiting = follow(&other, "consume -t t -g g -f");
+    within(SOON, || (user.json("group describe g")["is_rebalancing"] == true).then_some(()));
+}

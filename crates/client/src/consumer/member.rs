@@ -193,6 +193,8 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
             Start::Offset(offset) if committed.is_some() => offset,
             Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
             Start::Earliest => first_offset,
+            // All records of an added partition came after the consumer.
+            Start::Latest if partition as usize >= shared.first_partitions => first_offset,
             Start::Latest => next_offset,
             start @ Start::Time(_) => {
                 let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };

@@ -12,6 +12,8 @@ pub struct Shared {
     /// Has the id of the topic.
     pub cluster: Cluster,
     pub group: String,
+    /// How many partitions the topic had when the consumer began.
+    pub first_partitions: usize,
     pub progress: watch::Sender<Progress>,
     /// Until when the group certainly counts this member. Later, another member may have its partitions.
     pub session_end: watch::Sender<Option<Instant>>,
