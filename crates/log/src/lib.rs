@@ -48,7 +48,7 @@ pub use identity::Identity;
 pub use open::{Opened, Recovered, open};
 pub use purge::PurgedFiles;
 pub use reader::Reader;
-pub use relocate::{Need, Space, TrimmedBytes};
+pub use relocate::{MERGED_BYTES_MAX, Need, Space, TrimmedBytes};
 pub use repair::offline::{RepairPlan, repair};
 pub use repair::online::{DamagedSegment, Examined, RepairedSegment, SegmentRepairer};
 pub use repair::scrub::{Scrub, Scrubbed};

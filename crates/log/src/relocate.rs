@@ -6,7 +6,7 @@ use crate::chunk::Chunk;
 use crate::error::ReadError;
 use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
-use crate::state::extents::Extents;
+use crate::state::extents::{EXTENTS_MAX, Extents};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
@@ -16,6 +16,8 @@ use std::ops::Range;
 
 /// More than an extent takes in the log beside its records. These bytes count as live, because no relocation frees them.
 const EXTENT_BYTES: u64 = 384;
+/// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
+pub const MERGED_BYTES_MAX: u64 = 64 << 10;
 
 /// What the log's bytes are used for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +67,12 @@ impl Reader {
         })?;
         trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|partition| partition.first_offset == known.0));
         let (mut live_bytes, mut needs) = (topics.extents() as u64 * EXTENT_BYTES, Vec::<Need>::new());
+        // When extents become scarce, a small last extent is copied again with the next records, and they are one extent.
+        let merged_bytes_max = match topics.extents() {
+            EXTENTS_MAX.. => MERGED_BYTES_MAX,
+            extents if extents > EXTENTS_MAX / 2 => MERGED_BYTES_MAX / 16,
+            _ => 0,
+        };
         for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
@@ -75,13 +83,18 @@ impl Reader {
             live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
 
             let (extents, end) = (topics.extents_of(id), after_oldest.end(id));
-            let spans = extents.into_iter().flat_map(Extents::spans);
-            let relocated = spans.filter(|(it, ..)| oldest_end.is_none_or(|end| it.index < end));
             let in_place = (
                 topics.first_in_place(partition)..end.next_offset.min(partition.next_offset),
                 extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes,
             );
-            let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place]);
+            let merges = |offsets: &Range<u64>, bytes: &Range<u64>| {
+                let is_last = offsets.end == in_place.0.start && !in_place.0.is_empty();
+                is_last && in_place.1.end.saturating_sub(bytes.start) < merged_bytes_max
+            };
+            let spans = extents.into_iter().flat_map(Extents::spans);
+            let relocated = spans
+                .filter(|(it, offsets, bytes)| oldest_end.is_none_or(|end| it.index < end) || merges(offsets, bytes));
+            let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place.clone()]);
             for (offsets, bytes) in all.filter(|(offsets, _)| !offsets.is_empty()) {
                 let bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes)).saturating_add(EXTENT_BYTES);
                 match needs.last_mut() {

@@ -15,6 +15,8 @@ pub enum Obstacle {
     AllLive,
     /// A disk has no room for the live records of the oldest segment.
     NoRoom { needed_bytes: u64, room_bytes: u64 },
+    /// A live record of the oldest segment is damaged, and not repaired yet.
+    Damage,
     /// The log has [`seedlog_log::EXTENTS_MAX`] extents.
     Extents,
 }

@@ -11,8 +11,8 @@ use crate::peer::budget::payload_bytes_max;
 use crate::storage::disk_space::room_to_free;
 use bytes::Bytes;
 use seedlog_log::{
-    Command, EXTENTS_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError, Reader,
-    Relocation, Space, State, TrimmedBytes,
+    Command, EXTENTS_MAX, MERGED_BYTES_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError,
+    Reader, Relocation, Space, State, TrimmedBytes,
 };
 use seedlog_runtime::{blocking, buggify, clock, select};
 use std::collections::BTreeMap;
@@ -131,7 +131,10 @@ impl Relocator {
         let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
         let planning = state.clone();
         let payloads = blocking(move || read(&reader, planning, needs, limits, begins_segment)).await;
-        let payloads = self.repaired(payloads).await?;
+        let payloads = match self.repaired(payloads).await {
+            Err(error) if error.index_at().is_some() => return Ok(Step::Idle(held_back(Obstacle::Damage, sizes))),
+            payloads => payloads?,
+        };
         if payloads.is_empty() {
             let sizes = state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(it.kept_bytes)));
             return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
@@ -177,8 +180,13 @@ impl Relocator {
         let is_crowded = state.topics.extents() > EXTENTS_MAX / 2;
         let wanted = if is_crowded { entry_max } else { (live_bytes / (EXTENTS_MAX as u64 / 4)).max(ENTRY_BYTES_MIN) };
         let entry = if buggify!("small_relocation") { 1 } else { wanted.min(entry_max).min(step_max) };
-        let ahead = if is_crowded { entry } else { entry.min(config.log.segment_bytes_max / 4 / needs as u64) };
-        Limits { step: if is_late { step_max } else { entry }, entry, ahead: ahead.min(spare_bytes / needs as u64) }
+        let share = entry.min(spare_bytes / needs as u64);
+        let ahead = match is_crowded {
+            true if share < 2 * MERGED_BYTES_MAX => 0,
+            true => share,
+            false => share.min(config.log.segment_bytes_max / 4 / needs as u64),
+        };
+        Limits { step: if is_late { step_max } else { entry }, entry, ahead }
     }
 }
 

@@ -31,6 +31,10 @@ impl Service {
                 );
                 (format!("{dead}, because {why}"), "free that much on each node's disk, and the leader does the rest")
             }
+            Obstacle::Damage => (
+                format!("{dead}, because the oldest segment is damaged, and has live records of: {names}"),
+                "wait for the repair, which needs another node with these records",
+            ),
             Obstacle::Extents => {
                 let why = format!(
                     "the relocated records have reached the limit of {EXTENTS_MAX} extents; the largest topics: {names}"

@@ -98,14 +98,14 @@ fn a_mirror_moves_only_its_own_offsets_and_only_in_a_mirrored_topic() {
 #[test]
 fn when_other_groups_have_taken_all_space_a_group_still_rebalances_and_commits() {
     let mut log = Log::new();
-    log.begin("g", 1, &["a"], 9_000).unwrap();
+    log.begin("g", 1, &["a"], 3_500).unwrap();
     log.commit("h", Committer::NonMember, 0, 1).unwrap();
     log.begin("g", 2, &[], 0).unwrap();
     let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 1, &["a"], 1_000).err());
     assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: 1_000_000, .. }))), "{refused:?}");
     let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 2, &["a"], 3_000).err());
     assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: BYTES_MAX, .. }))), "{refused:?}");
-    assert_eq!((log.begin("g", 3, &["a"], 9_000), log.commit("h", Committer::NonMember, 0, 1 << 60)), (Ok(()), Ok(())));
+    assert_eq!((log.begin("g", 3, &["a"], 3_500), log.commit("h", Committer::NonMember, 0, 1 << 60)), (Ok(()), Ok(())));
     assert!(crate::state::codec::encode(&log.0).len() <= BYTES_MAX);
 }
 
