@@ -109,6 +109,18 @@ fn check(root: &Path) -> Result<Report, Failure> {
     seedlog_log::verify_data_dir(&disk, root).map_err(|error| not_checked(root, error))
 }
 
+/// Says which old records the log lacks.
+pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
+    let topics: Vec<_> = end.lacking.iter().map(|(topic, records)| format!("{records} of {topic:?}")).collect();
+    (!topics.is_empty()).then(|| {
+        format!(
+            "this node stopped while it was catching up, and lacks OLD records: {}. Another node may have them, also \
+             one whose log is older.",
+            topics.join(", ")
+        )
+    })
+}
+
 fn as_text(report: &Report) -> String {
     let mut out = String::new();
     for segment in &report.segments {
@@ -128,6 +140,9 @@ fn as_text(report: &Report) -> String {
             "the last write is incomplete, and the next start of the node removes it; it was never acknowledged, unless \
              another program cut the file: {torn}"
         );
+    }
+    if let Some(lacking) = report.end.as_ref().and_then(lacking) {
+        let _ = writeln!(out, "INCOMPLETE: {lacking}");
     }
     for damage in &report.damage {
         let _ = writeln!(out, "DAMAGE: {damage}");
@@ -156,6 +171,7 @@ fn as_json(report: &Report) -> Value {
             "bytes": segment.bytes,
         })).collect::<Vec<_>>(),
         "topics": report.end.as_ref().map(|end| topics_json(&end.topics)),
+        "lacking": report.end.as_ref().map(|end| &end.lacking),
         "damage": report.damage.iter().map(|damage| json!({
             "file": path(&damage.file),
             "position": damage.position,

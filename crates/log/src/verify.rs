@@ -11,6 +11,7 @@ use crate::state::entry::EntryId;
 use crate::state::topics::TopicInfo;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -37,6 +38,8 @@ pub struct LogEnd {
     pub kept_records: u64,
     /// The topics after the last entry, without the records that this log lacks.
     pub topics: Vec<TopicInfo>,
+    /// By topic, the number of old records whose relocation the node has not received, although their segments are gone.
+    pub lacking: BTreeMap<String, u64>,
     /// The append time of the last record, or a later time.
     pub time_ms: u64,
     /// Payload of the newest membership entry; empty if there is none.
@@ -139,8 +142,13 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
 fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
     let after = &checked.segments.last().and_then(|last| last.scanned.as_ref()).expect("it was scanned").after;
     let mut topics = (*after.state.topics).clone();
-    let lacking = after.lacking(checked.segments[0].before.as_ref().expect("it was scanned"));
-    lacking.into_iter().for_each(|(partition, first_offset)| _ = topics.trim(partition, first_offset));
+    let mut lacking = BTreeMap::new();
+    for (id, first_offset) in after.lacking(checked.segments[0].before.as_ref().expect("it was scanned")) {
+        if let Some((partition, topic)) = topics.partition(id).and_then(|it| Some((it, topics.get(it.topic)?))) {
+            *lacking.entry(topic.name.to_string()).or_default() += first_offset.saturating_sub(partition.first_offset);
+        }
+        _ = topics.trim(id, first_offset);
+    }
     let segment = &checked.segments[checked.fold_starts_at()];
     let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
@@ -151,6 +159,7 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
         appended_records: after.state.appended_records,
         kept_records: topics.kept_records(),
         topics: topics.infos(),
+        lacking,
         time_ms: after.state.time_ms,
         membership: after.membership.clone(),
     })

@@ -78,6 +78,7 @@ impl Survivor {
             "last_index": end.last.map(|last| last.index),
             "topics": topics_json(&end.topics),
             "kept_records": end.kept_records,
+            "lacking": end.lacking,
             "unconfirmed_records": end.appended_records - end.committed_records,
             "led": standing.has_led,
             "may_lack_records": standing.is_tail_lost || standing.others_suffice,
@@ -109,6 +110,9 @@ impl fmt::Display for Survivor {
                 "The newest {} records are kept, too, although maybe no producer got an answer for them.",
                 appended_records - committed_records
             )?;
+        }
+        if let Some(lacking) = crate::verify::lacking(end) {
+            writeln!(f, "LOST: {lacking}")?;
         }
         write!(f, "{}", self.loss())
     }

@@ -198,3 +198,19 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
     (records > 0 && !both.is_empty()).then(|| both.join(" and "))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_age_limit_asks_if_the_log_has_counted_so_long_or_may_have_by_now() {
+        let partition = seedlog_client::Partition { next_offset: 1, ..Default::default() };
+        let topic = Topic { partitions: vec![partition], ..Topic::default() };
+        let asks = |age_ms, counted_ms| {
+            deleted_at_once(&topic, &TopicChange { age_ms_max: Some(age_ms), ..Default::default() }, counted_ms)
+                .is_some()
+        };
+        assert_eq!([asks(1_000, 0), asks(600_000, 0), asks(600_000, 600_000)], [true, false, true]);
+    }
+}

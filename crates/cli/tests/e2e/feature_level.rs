@@ -50,9 +50,9 @@ fn status_shows_the_levels_and_the_operator_can_raise_the_clusters_level() {
     let cluster = Cluster::start(&[]);
     let addr = ["--addr", cluster.text(2, "rpc_addr")];
     let raised = text(&must(&[&["cluster", "raise-level"], &addr[..]].concat(), b""));
-    assert_eq!(raised, "the cluster has feature level 4\n");
+    assert_eq!(raised, "the cluster has feature level 5\n");
     within(SOON, || {
-        let levels = |member: &Value| (member["feature_level"] == 4) && (member["cluster_feature_level"] == 4);
+        let levels = |member: &Value| (member["feature_level"] == 5) && (member["cluster_feature_level"] == 5);
         members(addr[1]).iter().all(levels).then_some(())
     });
 }

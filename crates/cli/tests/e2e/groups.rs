@@ -33,7 +33,7 @@ fn owned(user: &User) -> usize {
 }
 
 fn interrupt(member: &mut Process) {
-    signal("INT", &member.child.id().to_string());
+    signal("-INT", &member.child.id().to_string());
     assert!(within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
 }
 
@@ -174,7 +174,7 @@ fn a_group_that_waits_for_a_member_says_so() {
     let stopped = follow(&user, "consume -t t -g g -f --session-timeout 10m");
     within(SOON, || (owned(&user) == 1).then_some(()));
     assert_eq!(user.json("group describe g")["is_rebalancing"], false);
-    signal("STOP", &stopped.child.id().to_string());
+    signal("-STOP", &stopped.child.id().to_string());
     let other = User::of(&node.rpc);
     let _waiting = follow(&other, "consume -t t -g g -f");
     within(SOON, || (user.json("group describe g")["is_rebalancing"] == true).then_some(()));

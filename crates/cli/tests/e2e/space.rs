@@ -104,7 +104,7 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
 fn an_age_limit_removes_the_records_of_a_quiet_log() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
-    json_of(&node, &["topic", "set", "default", "--max-age", "1s"]);
+    json_of(&node, &["topic", "set", "default", "--max-age", "1s", "--yes"]);
     within(SOON, || (partition_of(&node)["first_offset"] == 2).then_some(()));
 }
 

@@ -69,16 +69,3 @@ fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
     let stderr = text(&reader.wait_with_output().unwrap().stderr);
     assert!(stderr.contains("..79 were trimmed, and `--from 79` continues"), "{stderr}");
 }
-
-#[test]
-fn an_age_limit_needs_a_yes_if_the_records_have_aged_under_an_earlier_one() {
-    let node = Node::start_with(&[]);
-    must(&["produce", "--addr", &node.rpc], b"a\n");
-    json_of(&node, &["topic", "set", "default", "--max-age", "32s"]);
-    let applied = || crate::node::members(&node.rpc)[0]["applied_index"].as_u64();
-    // The next entry is a time count of two seconds.
-    let before = applied();
-    within(SOON, || (applied() > before).then_some(()));
-    json_of(&node, &["topic", "set", "default", "--none"]);
-    assert_eq!(run(&["topic", "set", "default", "--max-age", "1s", "--addr", &node.rpc], b"").status.code(), Some(2));
-}

@@ -127,6 +127,15 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
     }
 }
 
+#[test]
+fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
+    let (disk, mut log) = two_topics();
+    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());
+    log.writer.purge(29).unwrap().remove().unwrap();
+    let dir = stores(&disk)[0].parent().unwrap().to_owned();
+    assert_eq!(seedlog_log::verify(&disk, &dir).unwrap().end.unwrap().lacking, [("thin".to_owned(), 2)].into());
+}
+
 /// The encoding follows from the declarations of the state's types, so it can change by mistake.
 #[test]
 fn the_bytes_of_a_checkpoint_change_only_with_the_data_format() {
