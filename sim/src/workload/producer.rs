@@ -85,8 +85,10 @@ impl Maker {
     }
 
     pub async fn pause(&mut self) {
-        let times = if self.plan.old_topic() == Some(self.place.topic) { 16 } else { 1 };
-        madsim::time::sleep(pause(times * self.plan.workload.pause_ms_mean, &mut self.rng)).await;
+        let (usual_ms, is_old) = (self.plan.workload.pause_ms_mean, self.plan.old_topic() == Some(self.place.topic));
+        // The last pause must end long before the run does.
+        let mean_ms = if is_old { (16 * usual_ms).min(800) } else { usual_ms };
+        madsim::time::sleep(pause(mean_ms, &mut self.rng)).await;
     }
 
     pub async fn back_off(&mut self) {

@@ -4,6 +4,9 @@ use seedlog_runtime::clock::{self, Instant};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// A task that waits for its call notices a stop within this time.
+const STOP_NOTICED: Duration = Duration::from_millis(100);
+
 #[derive(Debug, Clone, Copy)]
 pub enum Until {
     Elapsed(Duration),
@@ -42,7 +45,7 @@ impl Budget {
             let due = self.started + between.mul_f64(calls.fetch_add(1, Ordering::Relaxed) as f64);
             let due = self.deadline.map_or(due, |deadline| due.min(deadline));
             while clock::now() < due && self.calls_left.load(Ordering::Relaxed) > 0 {
-                clock::sleep_until(due.min(clock::now() + super::TICK)).await;
+                clock::sleep_until(due.min(clock::now() + STOP_NOTICED)).await;
             }
         }
         self.take()
