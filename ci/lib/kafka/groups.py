@@ -156,7 +156,8 @@ def members_fail(cluster: Cluster, kinds: list[Kind]) -> str:
                 newcomer = group.join()
                 group.settled(4)
                 group.wait_for_records([member, newcomer])
-                member.process.send_signal(end)
+                # After SIGTERM, kcat drops the record that it has just polled, and commits it.
+                member.process.send_signal(signal.SIGKILL if member.kind.name == "kcat" else end)
                 member.process.wait(30)
                 group.settled(3)
             group.wait_for_records([paused])

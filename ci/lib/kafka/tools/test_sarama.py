@@ -22,9 +22,9 @@ class Sarama(Case):
     def test_a_group_goes_on_while_members_and_leaders_fail(self):
         run("go", "build", "-o", SCRATCH / "member", HERE / "member.go", env=GO)
         sarama = groups.program("Sarama", SCRATCH / "member", commits_by_itself=False)
-        nodes, mixed = self.enterContext(Cluster(3, ["--heartbeat-ms=300"])), [sarama, groups.seedlog()]
-        found = groups.members_fail(nodes, [sarama]), groups.members_fail(nodes, mixed)
-        print(*found, groups.leaders_fail(nodes, [[sarama], mixed]), sep="; ", end=" ", flush=True)
+        # This version of Sarama cannot decode the subscription of `seedlog consume`, so the groups are not mixed.
+        nodes = self.enterContext(Cluster(3, ["--heartbeat-ms=300"]))
+        print(groups.members_fail(nodes, [sarama]), groups.leaders_fail(nodes, [[sarama]]), sep="; ", end=" ", flush=True)
 
     def test_the_default_version_of_sarama_is_refused(self):
         with self.assertRaisesRegex(RuntimeError, "version of API is not supported"):
