@@ -6,14 +6,19 @@ use crate::chunk::Chunk;
 use crate::error::ReadError;
 use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
+use crate::segment::format::{Frame, FrameHeader, padded};
+use crate::state::batch::Append;
+use crate::state::command::Command;
 use crate::state::extents::{EXTENTS_MAX, Extents};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
-use bytes::Bytes;
+use bytes::{BufMut as _, Bytes, BytesMut};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// The least distance of two rows of a relocation.
+const ROW_EVERY_BYTES: usize = 32 << 10;
 /// More than an extent takes in the log beside its records. These bytes count as live, because no relocation frees them.
 const EXTENT_BYTES: u64 = 384;
 /// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
@@ -164,5 +169,31 @@ impl Reader {
             });
         }
         Ok(bytes)
+    }
+}
+
+impl Relocation {
+    /// Returns the relocation of consecutive frames of one partition, and its body. There must be a frame.
+    pub(crate) fn of(frames: &[Frame], bytes_before: u64) -> (Relocation, Bytes) {
+        let first = frames[0].header.placement;
+        let mut new =
+            Relocation { partition: first.partition, from: first.first_offset, bytes_before, ..Default::default() };
+        let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
+        for Frame { header, payload } in frames {
+            if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
+                new.rows.push((header.placement.first_offset, body.len() as u32));
+            }
+            body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));
+            body.put_slice(payload);
+            body.put_bytes(0, padded(payload.len()) - payload.len());
+            let timestamp_ms = Append::inspect(payload).map_or(0, |append| append.timestamp_ms_max);
+            (new.to, new.timestamp_ms_max) = (header.placement.next_offset(), timestamp_ms.max(new.timestamp_ms_max));
+        }
+        (Relocation { bytes: body.len() as u32, ..new }, body.freeze())
+    }
+
+    /// The payload of the entry.
+    pub fn payload(self, body: &[u8]) -> Bytes {
+        [&Command::Relocate(self).encode()[..], body].concat().into()
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::error::{ProduceError, ReadError};
 use crate::leader::Leading;
-use crate::node::Node;
+use crate::node::{Node, Reply};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -17,9 +17,6 @@ const TICK: Duration = Duration::from_millis(100);
 /// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
 /// count for the sessions.
 const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
-
-/// A dropped reply means that this node does not coordinate.
-pub(crate) type Reply = oneshot::Sender<Response>;
 
 /// The coordinator of one term.
 struct Running {

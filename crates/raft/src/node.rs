@@ -1,6 +1,5 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
-use crate::coordinator::Reply;
 use crate::held_back::HeldBack;
 use crate::journal::{EndedCalls, Journal};
 use crate::late_clock::LateClock;
@@ -29,6 +28,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+
+/// For the request of a member. A dropped reply means that this node does not coordinate.
+pub(crate) type Reply = tokio::sync::oneshot::Sender<seedlog_groups::Response>;
 
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 

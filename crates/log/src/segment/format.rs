@@ -32,6 +32,7 @@ use crate::identity::Identity;
 use crate::state::checked::CheckedBytes;
 pub use crate::state::checked::crc32c;
 use crate::state::entry::{Entry, EntryId, Kind};
+pub(crate) use crate::state::partition::NUMBER_MAX;
 use crate::state::partition::Placement;
 use bytes::Bytes;
 
@@ -40,8 +41,6 @@ pub const BATCH_HEADER_BYTES: usize = 40;
 pub const FRAME_HEADER_BYTES: usize = 64;
 /// Largest payload of an entry. The records of one call take 4 MiB by default.
 pub const PAYLOAD_BYTES_MAX: usize = 16 << 20;
-/// No index, offset or batch number of a real log comes near this. A larger number is damage, and could overflow later.
-pub const NUMBER_MAX: u64 = 1 << 62;
 
 const STORE_MAGIC: [u8; 8] = *b"SEEDLOG1";
 const BATCH_MAGIC: u32 = u32::from_le_bytes(*b"SLB1");

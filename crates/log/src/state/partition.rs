@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// No index, offset or batch number of a real log comes near this. A larger number is damage, and could overflow later.
+pub const NUMBER_MAX: u64 = 1 << 62;
+
 /// Names a partition among those of all topics. The log never uses an id again.
 pub type PartitionId = u32;
 /// The id of the topic's first partition.

@@ -1,7 +1,7 @@
 //! The topics and partitions of the log.
 
-use crate::segment::format::NUMBER_MAX;
 use crate::state::extents::{EXTENTS_MAX, Extents, Location};
+use crate::state::partition::NUMBER_MAX;
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 use crate::state::refusal::{BadTopic, Refusal};
 use crate::state::relocation::Relocation;
