@@ -1,7 +1,5 @@
 //! No command or request destroys what it does not name, and the exit code says what has happened.
 
-use crate::cluster::within;
-use crate::node::SOON;
 use crate::node::{Node, must, run, seedlog, text};
 use crate::preloaded::json_of;
 use serde_json::{Value, json};
