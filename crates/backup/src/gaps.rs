@@ -14,7 +14,7 @@ pub struct Gaps {
 }
 
 impl Gaps {
-    /// The backup lacks the entries between these two. What the log gave up before the first backup is not missed.
+    /// The backup lacks the entries from `had` to `start`. Records from before the first backup do not count as missed.
     pub fn add(&mut self, had: &Checkpoint, start: &Checkpoint) {
         let is_missed = had.last.is_some();
         if is_missed {

@@ -87,7 +87,7 @@ impl Until {
                 return match chunks[at + 1].before.records - info.after.records {
                     0 => Ok((at, chunk)),
                     lacking => Err(self.not_covered(format!(
-                        "it lacks the deletion and {lacking} records from that time; --until-offset restores what it has"
+                        "it lacks the deletion and {lacking} records from that time; --until-offset restores earlier ones"
                     ))),
                 };
             }

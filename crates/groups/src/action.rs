@@ -1,4 +1,4 @@
-//! What goes into the coordinator, and what comes out. `R` is the caller's way to answer a request.
+//! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to answer a request.
 
 use crate::message::{Request, Response};
 use seedlog_log::{BadGroup, GroupChange, Groups};
@@ -40,7 +40,7 @@ pub enum Action<R> {
     },
 }
 
-/// What a group needs to handle one event.
+/// The name, the time and the log for one event of a group.
 pub(crate) struct Context<'a, R> {
     pub name: &'a str,
     pub now: Duration,

@@ -71,7 +71,7 @@ impl<R> Group<R> {
         let session = Session { member, subscriptions, heard: context.now, joining: None, syncing: None, is_restarted };
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, context).map_err(refused)?;
-        // If the first response is lost, the group has no member that nobody knows.
+        // The group adds the member at its second join, so a lost first response leaves no member without a client.
         if is_new && client.joins_twice && !is_restarted {
             let member_id = session.member.id;
             if self.offered_ids.len() >= MEMBERS_MAX {

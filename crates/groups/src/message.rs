@@ -23,7 +23,7 @@ pub enum Request {
     Leave(LeaveGroupRequest),
 }
 
-/// What the node that took a join knows about its sender.
+/// The sender of a join, as the node that took the join knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Client {
     pub id: String,

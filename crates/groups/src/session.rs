@@ -1,4 +1,4 @@
-//! What the coordinator knows about a living member.
+//! The state of a living member in the coordinator's memory.
 
 use bytes::Bytes;
 use seedlog_kafka::consumer::{self, Subscription};

@@ -24,7 +24,7 @@ const EXTENT_BYTES: u64 = 384;
 /// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
 
-/// What the log's bytes are used for.
+/// The live and the dead bytes of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Space {
     pub live_bytes: u64,

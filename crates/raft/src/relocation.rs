@@ -62,7 +62,10 @@ pub async fn run(node: Node) {
         drop(freed.borrow_and_update());
         let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
         let held_back = match if leads { relocator.step().await } else { Ok(Step::Idle(None)) } {
-            Ok(Step::Relocated) => continue,
+            Ok(Step::Relocated) => {
+                node.group.held_back.send(None);
+                continue;
+            }
             Ok(Step::Idle(held_back)) => held_back,
             Err(error) => {
                 tracing::debug!(%error, "cannot relocate records now; trying again");

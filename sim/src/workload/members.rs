@@ -19,7 +19,7 @@ pub struct Member {
     pub world: World,
 }
 
-/// A consumer, and what it has not processed yet.
+/// A consumer, and the records that it has not processed yet.
 struct Life<'a> {
     member: &'a Member,
     group: &'static str,

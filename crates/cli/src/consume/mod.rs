@@ -152,7 +152,7 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// What is left of `-n` and `--max-bytes`.
+/// The records and bytes that `-n` and `--max-bytes` still allow.
 struct Stop {
     count: Option<u64>,
     bytes: Option<u64>,

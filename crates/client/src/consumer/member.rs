@@ -1,7 +1,7 @@
 //! The task of a consumer: it joins the group, sends heartbeats, and commits.
 //!
 //! The task gives up a partition in three steps: the consumer stops to deliver it at its next poll, the task commits
-//! what was processed, and then it joins. So the next owner starts exactly where this member has stopped.
+//! the processed records, and joins. So the next owner starts exactly where this member has stopped.
 
 use super::options::Strategy;
 use super::progress::{Position, Shared, is_stale};
@@ -24,11 +24,11 @@ const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
 /// The pause after all tries of a call have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// What the task tells the consumer.
+/// A message from the task to the consumer.
 pub enum Change {
     /// A generation has begun. For each new partition: from where to read, and where it ends now.
     Assigned(Vec<(u32, Range<u64>)>),
-    /// The consumer answers when it has noted what was processed.
+    /// The consumer answers when it has noted its processed records.
     Revoke(Vec<u32>, oneshot::Sender<()>),
 }
 

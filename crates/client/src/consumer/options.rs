@@ -15,7 +15,7 @@ pub struct ConsumerOptions {
     pub session_timeout: Duration,
     /// How long a rebalance waits for the next poll. Then the group goes on without this member.
     pub rebalance_timeout: Duration,
-    /// How often the consumer commits what was processed.
+    /// How often the consumer commits its processed records.
     pub commit_every: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What a consumer has processed and what the log knows of it. The consumer and its task share this.
+//! The processed and the committed offsets of a consumer. The consumer and its task share them.
 
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -39,7 +39,7 @@ pub struct Position {
 }
 
 impl Shared {
-    /// Commits what was processed. During a cooperative rebalance, the call may wait for the next generation.
+    /// Commits the processed records. During a cooperative rebalance, the call may wait for the next generation.
     ///
     /// # Errors
     /// [`ApiError::StaleMember`] if the group has gone on without this member.

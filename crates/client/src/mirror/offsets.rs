@@ -53,7 +53,7 @@ impl Mirror {
     }
 }
 
-/// What the destination lacks of a group. An offset that a reader has committed there stays.
+/// The group's offsets that the destination lacks. An offset that a reader has committed there stays.
 fn commit(group: &Group, copy: Option<&Group>, pairs: &[Pair]) -> Option<CommitOffsetsRequest> {
     let of_topic = |topic: &GroupTopic| {
         let pair = &pairs[pairs.binary_search_by(|pair| pair.source.name.cmp(&topic.name)).ok()?];

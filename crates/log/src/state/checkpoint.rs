@@ -53,7 +53,7 @@ impl Checkpoint {
         lacking.collect()
     }
 
-    /// The next entry, which trims what is [`Checkpoint::lacking`]. A new cluster begins with it, so that it offers no
+    /// The next entry, which trims the [`Checkpoint::lacking`] records. A new cluster begins with it, so that it offers no
     /// record that is in none of its files.
     pub fn trim_of_lacking(&self, start: &Checkpoint) -> Option<Entry> {
         let trims = self.lacking(start);

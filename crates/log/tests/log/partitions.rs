@@ -2,7 +2,9 @@
 
 use crate::common::{entry, reopen, stores, tiny};
 use bytes::Bytes;
-use seedlog_log::{Append, Checkpoint, Command, Config, Kind, Opened, PartitionState, ProducerSequence, TopicChange};
+use seedlog_log::{
+    Append, Checkpoint, Command, Config, Kind, Need, Opened, PartitionState, ProducerSequence, TopicChange,
+};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 
 const THIN: u32 = 1;
@@ -88,7 +90,7 @@ fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known(
     assert_eq!(after(Command::DeleteTopic { topic: THIN }).0, Some(50));
 }
 
-/// Relocates what the oldest segment has, and purges, until the first `until` entries are gone.
+/// Relocates the live records of the oldest segment, and purges, until the first `until` entries are gone.
 fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
     while log.reader.first_index() < until {
         let (topics, index) = (log.writer.state().topics.clone(), log.reader.next_index() - 1);
@@ -134,6 +136,41 @@ fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
     log.writer.purge(29).unwrap().remove().unwrap();
     let dir = stores(&disk)[0].parent().unwrap().to_owned();
     assert_eq!(seedlog_log::verify(&disk, &dir).unwrap().end.unwrap().lacking, [("thin".to_owned(), 2)].into());
+}
+
+/// The first segment has 127 records of each of 100 partitions. Each round relocates one record of each partition.
+#[test]
+fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the_extents_are_used() {
+    let roomy = Config { index_rows_max: 12_701, segment_bytes_max: 1 << 30, ..config() };
+    let mut log = reopen(&SimDisk::new(1), &roomy).unwrap();
+    let write_all = |log: &mut Opened, kind, payloads: Vec<Bytes>| {
+        let entries: Vec<_> =
+            (log.reader.next_index()..).zip(payloads).map(|(at, it)| entry(1, at, kind, it)).collect();
+        log.writer.write(&entries).unwrap();
+        log.writer.sync().unwrap();
+    };
+    let needs = |log: &Opened| {
+        let (topics, last) = (&log.writer.state().topics, log.reader.next_index() - 1);
+        log.reader.space(topics, last, &mut Default::default()).unwrap().needs
+    };
+    let relocate = |log: &mut Opened, needs: Vec<Need>, bytes_max| {
+        let read = |need| log.reader.relocation(&log.writer.state().topics, need, None, bytes_max).unwrap();
+        let payloads = needs.into_iter().map(read).map(|(relocation, body)| relocation.payload(&body)).collect();
+        write_all(log, Kind::Command, payloads);
+    };
+    let settings = TopicChange { partitions: Some(100), ..TopicChange::default() };
+    write(&mut log, Kind::Command, Command::CreateTopic { name: "wide".into(), settings }.encode());
+    let record = |at: u32| Append { partition: 1 + at % 100, ..vec![Bytes::new()].into() }.encode();
+    write_all(&mut log, Kind::Records, (0..12_700).map(record).collect());
+    for round in 0..126 {
+        let needs = needs(&log);
+        assert_eq!(needs[0].offsets, round..127);
+        relocate(&mut log, needs, 1);
+    }
+    let merged = needs(&log);
+    assert_eq!(merged[0].offsets, 125..127);
+    relocate(&mut log, merged, 1 << 20);
+    assert_eq!((log.writer.state().topics.extents(), needs(&log)), (12_600, Vec::new()));
 }
 
 /// The encoding follows from the declarations of the state's types, so it can change by mistake.

@@ -71,7 +71,11 @@ pub struct Full {
 /// How many bytes a node takes of entries that come before a trim, or that relocate records: all but a quarter of the
 /// reserve.
 pub fn room_to_free(free_bytes: u64, reserve_bytes: u64) -> u64 {
-    free_bytes.saturating_sub(2 * (reserve_bytes / LAST_PART))
+    free_bytes.saturating_sub(last_quarter(reserve_bytes))
+}
+
+fn last_quarter(reserve_bytes: u64) -> u64 {
+    2 * (reserve_bytes / LAST_PART)
 }
 
 impl DiskSpace {
@@ -163,7 +167,7 @@ impl DiskSpace {
     /// # Errors
     /// [`Full`] if the entries do not fit.
     pub async fn reserve_to_free(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        self.reserve_beyond(2 * (self.reserve_bytes / LAST_PART), bytes).await
+        self.reserve_beyond(last_quarter(self.reserve_bytes), bytes).await
     }
 
     /// `Some` while the leader's last records would still not fit, with whether this node has refused them.
