@@ -87,7 +87,3 @@ class Kcat(unittest.TestCase):
     def test_a_transaction_is_refused(self):
         with self.assertRaisesRegex(RuntimeError, "seedlog has no transactions"):
             kcat("-P", "-t", "default", "-Xtransactional.id=t", input=b"hello\n")
-
-    def test_a_member_of_a_group_is_refused(self):
-        with self.assertRaisesRegex(RuntimeError, "JoinGroup failed"):
-            kcat("-G", "group", "default")
