@@ -66,15 +66,16 @@ impl StoredBatch {
             tombstone: record.value.is_none(),
             ..Record::default()
         };
-        for (name, value) in record.headers {
-            let value = value.unwrap_or_default();
-            if name == TYPE
-                && let Some(kind @ 1..) = str::from_utf8(value).ok().and_then(|text| text.parse().ok())
-            {
-                out.r#type = kind;
-            } else {
-                out.headers.push(Header { name: name.to_owned(), value: keep(value) });
-            }
+        let header = |(name, value): seedlog_records::Header<'_>| Header {
+            name: name.to_owned(),
+            value: keep(value.unwrap_or_default()),
+        };
+        out.headers.extend(record.headers.into_iter().map(header));
+        // `encode` writes the type last, and without a sign or leading zeros. All other headers belong to the client.
+        let last = out.headers.last().filter(|last| last.name == TYPE && matches!(last.value[..], [b'1'..=b'9', ..]));
+        if let Some(kind) = last.and_then(|last| str::from_utf8(&last.value).ok()?.parse().ok()) {
+            out.r#type = kind;
+            out.headers.pop();
         }
         out
     }
@@ -98,7 +99,7 @@ mod tests {
 
     #[test]
     fn each_field_comes_back_and_the_log_adds_the_position() {
-        let headers = vec![Header { name: TYPE.into(), value: "no number".into() }; 2];
+        let headers = ["no number", "5"].map(|value| Header { name: TYPE.into(), value: value.into() }).to_vec();
         let records = [
             Record::default(),
             Record { value: "v".into(), headers, r#type: 7, timestamp_ms: Some(-3), ..Record::default() },

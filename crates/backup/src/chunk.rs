@@ -6,7 +6,7 @@
 //! The name of the file has the CRC-32C of all bytes.
 
 use crate::error::Error;
-use crate::manifest::{ChunkInfo, Position};
+use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, Position};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
@@ -80,7 +80,7 @@ impl NewChunk {
 }
 
 fn file_name(first_index: u64, bytes: &[u8]) -> String {
-    format!("{first_index:020}-{:08x}.chunk", crc32c(bytes))
+    format!("{first_index:020}-{:08x}{CHUNK_SUFFIX}", crc32c(bytes))
 }
 
 /// Applies the next entry.

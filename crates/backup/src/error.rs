@@ -14,6 +14,10 @@ pub enum Error {
     BadTarget { target: String, why: String },
     #[error("{target} has no backup")]
     NoBackup { target: String },
+    #[error(
+        "{target} has the chunks of a backup, and its file manifest is missing: put it back, or use another target"
+    )]
+    NoManifest { target: String },
     #[error("the first backup to {target} was interrupted: run `seedlog backup create` again to complete it")]
     Unfinished { target: String },
     #[error("another backup to {target} is under way: wait for its end, then run this command again")]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 const MAGIC: [u8; 8] = *b"SLBACKU3";
 pub const FILE: &str = "manifest";
+pub const CHUNK_SUFFIX: &str = ".chunk";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Manifest {
@@ -82,14 +83,19 @@ impl Manifest {
         target.replace_manifest(Bytes::from(atomic_file::encode(MAGIC, &body))).await
     }
 
-    /// Checks that each chunk exists and has its size. Reads no chunk.
+    /// Reads the manifest that the next backup continues, and checks that each chunk exists and has its size. Reads no
+    /// chunk. Returns `None` if the target has no backup.
     ///
     /// # Errors
-    /// The error names the first chunk that fails the check.
-    pub async fn check_sizes(&self, target: &Target) -> Result<(), Error> {
-        let sizes = target.sizes(self.chunks.iter().map(|chunk| chunk.file.clone()).collect()).await?;
-        let Some((chunk, size)) = self.chunks.iter().zip(sizes).find(|(chunk, size)| *size != Some(chunk.bytes)) else {
-            return Ok(());
+    /// The error names the first file that fails the check.
+    pub async fn read_checked(target: &mut Target) -> Result<Option<Manifest>, Error> {
+        let (manifest, sizes) = (Manifest::read(target).await?, target.sizes(CHUNK_SUFFIX).await?);
+        let Some(manifest) = manifest else {
+            return if sizes.is_empty() { Ok(None) } else { Err(Error::NoManifest { target: target.to_string() }) };
+        };
+        let mut found = manifest.chunks.iter().map(|chunk| (chunk, sizes.get(&chunk.file).copied()));
+        let Some((chunk, size)) = found.find(|(chunk, size)| *size != Some(chunk.bytes)) else {
+            return Ok(Some(manifest));
         };
         let file = target.shown(&chunk.file);
         Err(match size {

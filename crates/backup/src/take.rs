@@ -38,8 +38,8 @@ pub struct Taken {
 /// The target then has the last finished backup, and the next call goes on where this one stopped.
 pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<Taken, Error> {
     target.lock().await?;
-    let manifest = Manifest::read(target).await?.unwrap_or_default();
-    manifest.check_sizes(target).await?;
+    let found = Manifest::read_checked(target).await?;
+    let (is_first, manifest) = (found.is_none(), found.unwrap_or_default());
     let (last_entry, after) = match manifest.chunks.last() {
         Some(last) => last.read(target).await.map(|chunk| (LastEntry::of(&chunk), chunk.after))?,
         None => Default::default(),
@@ -56,6 +56,10 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     }
 
     let manifest = Manifest { cluster_id, ..manifest };
+    if is_first {
+        // So a chunk without a manifest proves that the manifest is lost.
+        manifest.write(target).await?;
+    }
     let mut copy = Copy {
         target,
         manifest,

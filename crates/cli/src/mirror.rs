@@ -1,6 +1,6 @@
 //! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
 
-use crate::connect::{ADDR, DEFAULT_ADDR, server_addr};
+use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
 use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
 use crate::signals::Signals;
@@ -78,6 +78,12 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     let source = Cluster::connect_with(&args.from, options.clone())
         .map_err(|error| Failure::usage(format!("--from: {error}")))?;
     let destination = Cluster::connect_with(&args.addr, options)?;
+    for addr in [args.from, args.addr].into_iter().filter(|addr| addr.len() > 1) {
+        // The mirror waits for a cluster that does not answer yet.
+        connect::check_one_cluster(
+            &connect::answering(&Connection { addr, tls: args.tls.clone() }).await.unwrap_or_default(),
+        )?;
+    }
     let options = MirrorOptions {
         topics: args.topics,
         skip_trimmed: args.skip_trimmed,

@@ -88,11 +88,15 @@ impl<R> Group<R> {
         heard.map_or_else(code_of, |()| ErrorCode::NONE)
     }
 
-    /// The request waits until the log has the assignments.
+    /// The request waits until the log has the assignments. A member gets its assignment even if the next rebalance has
+    /// begun: without it, a cooperative member would not learn which partitions it must give up.
     pub fn sync(&mut self, request: SyncGroupRequest, reply: R, context: &mut Context<'_, R>) {
         let SyncGroupRequest { generation, member_id, instance_id, assignments, .. } = request;
-        if let Err(refusal) = self.hear(&member_id, instance_id.as_deref(), generation, context.now) {
-            return context.answer(Some(reply), || Response::sync_error(code_of(refusal)));
+        let is_assigned = self.stored.is_assigned && self.stored.member(&member_id).is_some();
+        match self.hear(&member_id, instance_id.as_deref(), generation, context.now) {
+            Err(BadGroup::Rebalancing) if is_assigned => {}
+            Err(refusal) => return context.answer(Some(reply), || Response::sync_error(code_of(refusal))),
+            Ok(()) => {}
         }
         let earlier = self.sessions.get_mut(&member_id).and_then(|session| session.syncing.replace(reply));
         context.answer(earlier, || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));

@@ -37,8 +37,9 @@ impl<R> Group<R> {
             || (self.is_rebalancing && self.stored.members.is_empty())
     }
 
-    /// Does nothing while a change of the group is under way.
+    /// Only answers syncs while a change of the group is under way.
     pub fn advance(&mut self, context: &mut Context<'_, R>) {
+        self.answer_syncs(context);
         if self.is_proposing {
             return;
         }
@@ -64,7 +65,7 @@ impl<R> Group<R> {
             context.answer(Some(reply), || Response::Leave(response));
         }
         if !self.is_rebalancing {
-            self.answer_from_the_log(context);
+            self.answer_joins(context);
         }
     }
 
@@ -108,20 +109,27 @@ impl<R> Group<R> {
         }
     }
 
-    /// Answers the waiting requests as far as the log has their answers. A restarted member first needs its new id there.
-    fn answer_from_the_log(&mut self, context: &mut Context<'_, R>) {
+    /// Answers the waiting syncs if the log has the assignments.
+    fn answer_syncs(&mut self, context: &mut Context<'_, R>) {
+        for session in self.sessions.values_mut().filter(|it| it.syncing.is_some() && self.stored.is_assigned) {
+            let Some(member) = self.stored.member(&session.member.id) else { continue };
+            let assignment = Bytes::copy_from_slice(&member.assignment);
+            session.heard = context.now;
+            context.answer(session.syncing.take(), || {
+                Response::Sync(SyncGroupResponse { assignment, ..Default::default() })
+            });
+        }
+    }
+
+    /// Answers the waiting joins from the log. A restarted member first needs its new id there.
+    fn answer_joins(&mut self, context: &mut Context<'_, R>) {
         let stored = self.stored.clone();
         for session in self.sessions.values_mut() {
             let Some(member) = stored.member(&session.member.id) else { continue };
-            let syncing = session.syncing.take_if(|_| stored.is_assigned);
-            if session.joining.is_some() || syncing.is_some() {
+            if session.joining.is_some() {
                 session.heard = context.now;
             }
             context.answer(session.joining.take(), || Response::Join(joined(&stored, member)));
-            let assignment = || Bytes::copy_from_slice(&member.assignment);
-            context.answer(syncing, || {
-                Response::Sync(SyncGroupResponse { assignment: assignment(), ..Default::default() })
-            });
         }
         let restarted = self.sessions.values().find(|session| stored.member(&session.member.id).is_none());
         if let Some((session, old)) = restarted.and_then(|session| Some((session, self.predecessor(session)?))) {

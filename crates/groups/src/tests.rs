@@ -91,7 +91,7 @@ impl Cluster {
         self.join_with(id, |request, _| {
             request.member_id = if is_new { "" } else { id }.into();
             request.instance_id = instance.map(str::to_owned);
-            request.protocols[0].subscription = consumer::encode(&subscription);
+            request.protocols[0].subscription = subscription.to_bytes();
         });
     }
 
@@ -137,6 +137,15 @@ fn a_join_and_a_sync_are_answered_only_when_the_log_has_the_answer() {
     cluster.apply();
     assert_eq!([cluster.assigned("a"), cluster.assigned("b")], [b"a", b"b"]);
     assert_eq!(cluster.heartbeat("a", 1), ErrorCode::ILLEGAL_GENERATION);
+}
+
+#[test]
+fn a_member_gets_its_assignment_although_the_next_rebalance_has_begun() {
+    let mut cluster = Cluster::with(&["a", "b"], None);
+    cluster.join("a", false, None, "t");
+    cluster.sync("b", 2, &[]);
+    assert_eq!(cluster.assigned("b"), b"b");
+    assert_eq!(cluster.heartbeat("b", 2), ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
 #[test]

@@ -8,7 +8,6 @@ use crate::wire::{Decoder, Wire, messages};
 use bytes::Bytes;
 
 pub const PROTOCOL_TYPE: &str = "consumer";
-const VERSION: i16 = 2;
 
 messages! {
     Subscription {
@@ -25,9 +24,22 @@ messages! {
     }
 }
 
-pub fn encode(message: &impl Wire) -> Bytes {
-    let mut out = VERSION.to_be_bytes().to_vec();
-    message.encode(VERSION, &mut out);
+impl Subscription {
+    /// Uses version 0 if the member owns no partitions, because Sarama 1.22 refuses the fields of later versions.
+    pub fn to_bytes(&self) -> Bytes {
+        encode(self, if self.owned.is_empty() { 0 } else { 2 })
+    }
+}
+
+impl Assignment {
+    pub fn to_bytes(&self) -> Bytes {
+        encode(self, 0)
+    }
+}
+
+fn encode(message: &impl Wire, version: i16) -> Bytes {
+    let mut out = version.to_be_bytes().to_vec();
+    message.encode(version, &mut out);
     out.into()
 }
 

@@ -12,8 +12,9 @@ use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use seedlog_log::{self as log, EntryId, Location, PartitionState, Reader, StoredBatch};
-use seedlog_runtime::{clock, select};
+use seedlog_runtime::{buggify, clock, select};
 use std::ops::Range;
+use std::time::Duration;
 
 impl Partition {
     /// Returns the whole batches that have the next `records_max` records from `from_offset` on, but about `bytes_max`
@@ -60,6 +61,9 @@ impl Partition {
             let (partition, location, last) = now;
             let read = plan(&partition, location.clone())?;
             self.node.durable(last).await?;
+            if buggify!("late_read") {
+                clock::sleep(Duration::from_millis(300)).await;
+            }
             let gone = match self.read_with(read).await {
                 Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
                 found => return found,

@@ -90,7 +90,7 @@ mod tests {
     fn generation(number: u32, owners: &[(&str, i32)]) -> Arc<Generation> {
         let member = |(id, partition): &(&str, i32)| {
             let topics = vec![ByTopic { name: "t".to_owned(), partitions: vec![*partition] }];
-            let assignment = consumer::encode(&Assignment { topics, ..Default::default() }).into();
+            let assignment = Assignment { topics, ..Default::default() }.to_bytes().into();
             GroupMember { id: id.to_string(), assignment, ..Default::default() }
         };
         Arc::new(Generation {

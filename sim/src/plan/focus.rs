@@ -4,6 +4,7 @@
 //!
 //! The focuses take turns, so that any 25 seeds in a row have all of them.
 
+use super::buggify::Buggified;
 use super::draw::draw;
 use super::expand::RESERVE_BYTES;
 use super::{At, Damage, DiskError, Fault, Plan, Planned, Point, Target, Topics, Way, Workload};
@@ -185,7 +186,8 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
-    plan.buggify.retain(|it| it.point != "early_relocation");
+    plan.buggify.retain(|it| !["early_relocation", "late_read"].contains(&&*it.point));
+    plan.buggify.push(Buggified { point: "late_read".to_owned(), per_mille: 300 });
     let workload = &mut plan.workload;
     (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 8 << 10, 40);
     (workload.record_bytes_max, workload.backup_ms_mean) = (1 << 10, 2_000);

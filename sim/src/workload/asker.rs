@@ -49,6 +49,37 @@ pub async fn ask(maker: Maker) {
     }
 }
 
+/// Reads old records from one node, also while this node has no leader. So reads meet the purge of their segment.
+pub async fn read_old(maker: Maker, node: u32) {
+    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
+    let mut caller = Caller::of(&plan, node).at(place);
+    loop {
+        madsim::time::sleep(pause(150, &mut rng)).await;
+        let (first, end) = (world.starts_at(place), world.lock().history[place].acked_next_offset());
+        if first < end {
+            let start = Start::Offset(rng.random_range(first..=first.midpoint(end)));
+            let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+            let read = fetch_some(&world, caller.client(), number, place, fetch);
+            // The node may have gone down, and the first moments after its start matter most.
+            if !matches!(madsim::time::timeout(Duration::from_millis(700), read).await, Ok(Some(_))) {
+                caller.failed();
+            }
+        }
+    }
+}
+
+/// Complains if a server said that a record is trimmed which no node has trimmed.
+pub(super) fn check_trimmed(world: &World, client: u32, place: Place, error: &Error) {
+    if let Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) = *error
+        && asked < first
+        && asked >= world.starts_at(place)
+    {
+        let what =
+            format!("client {client} was told that offset {asked} of {place} is trimmed, and no node trimmed it");
+        world.complain("linearizable", what);
+    }
+}
+
 async fn describe(world: &World, client: &Client, number: u32, place: Place, called_ns: u64) -> bool {
     let Ok(topic) = client.info().await.inspect_err(|error| sent_away(world, number, place, error)) else {
         return false;
@@ -108,6 +139,7 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
         }
         Err(error) => {
             sent_away(world, number, place, &error);
+            check_trimmed(world, number, place, &error);
             let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error else { return None };
             let asked_ns = fetch.wait.as_nanos() as u64;
             // Otherwise the record existed and was trimmed.

@@ -29,6 +29,7 @@ pub async fn follow(maker: Maker) {
                 Err(error) => {
                     world.event(format!("consumer {number}: {error}"));
                     sent_away(&world, number, place, &error);
+                    asker::check_trimmed(&world, number, place, &error);
                     // The log was trimmed: continue at its new start.
                     if let Some(valid) = error.out_of_range()
                         && next.is_some_and(|next| next < valid.start)

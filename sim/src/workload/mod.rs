@@ -341,8 +341,10 @@ impl Clients {
         for (client, partition) in (OLD_TOPIC..).zip(&old) {
             writing.push(self.admin.spawn(post(client, *partition).write(|maker| Producer::new(maker).unary())));
         }
-        for (client, partition) in (OLD_TOPIC + 10..).zip(old.iter().cycle().take(plan.nodes as usize)) {
-            reading.push(self.admin.spawn(post(client, *partition).read(asker::ask)));
+        reading.extend(old.first().map(|first| self.admin.spawn(post(OLD_TOPIC + 10, *first).read(asker::ask))));
+        for (node, partition) in (1..=plan.nodes).zip(old.iter().cycle()) {
+            let post = post(OLD_TOPIC + 10 + node, *partition);
+            reading.push(self.admin.spawn(post.read(move |maker| asker::read_old(maker, node))));
         }
         if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
             writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));

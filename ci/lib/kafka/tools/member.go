@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"math"
 	"os"
 	"os/signal"
 	"strings"
@@ -31,8 +32,9 @@ func main() {
 	config.Version, config.Consumer.Offsets.Initial = sarama.V2_1_0_0, sarama.OffsetOldest
 	config.Consumer.Group.Session.Timeout, _ = time.ParseDuration(os.Args[4] + "ms")
 	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
-	// Sarama gives up its generation after so many failed heartbeats, and sends them without a pause.
-	config.Metadata.Retry.Max = 1000
+	// Sarama 1.22 sends heartbeats and joins to a dead coordinator again and again. Only a failed commit makes it ask for
+	// the new one, and it commits only as long as it has not given up its heartbeats.
+	config.Metadata.Retry.Max = math.MaxInt32
 	group, err := sarama.NewConsumerGroup(strings.Split(os.Args[1], ","), os.Args[2], config)
 	if err != nil {
 		log.Fatal(err)

@@ -22,10 +22,10 @@ class Sarama(Case):
     def test_a_group_goes_on_while_members_fail(self):
         run("go", "build", "-o", SCRATCH / "member", HERE / "member.go", env=GO)
         sarama = groups.program("Sarama", SCRATCH / "member", commits_by_itself=False)
-        # This version of Sarama cannot decode the subscription of `seedlog consume`, so the groups are not mixed.
         nodes = self.enterContext(Cluster(3, ["--heartbeat-ms=300"]))
-        # A gap: with `groups.leaders_fail`, a member gets no further records after a kill. The cause is not known yet.
         print(groups.members_fail(nodes, [sarama]), end=" ", flush=True)
+        print(groups.members_fail(nodes, [sarama, groups.seedlog()]), end=" ", flush=True)
+        print(groups.leaders_fail(nodes, [[sarama]]), end=" ", flush=True)
 
     def test_the_default_version_of_sarama_is_refused(self):
         with self.assertRaisesRegex(RuntimeError, "version of API is not supported"):

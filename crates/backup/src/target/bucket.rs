@@ -47,11 +47,11 @@ impl Bucket {
     }
 
     /// Lists the folder, which takes one request for 1,000 files.
-    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+    pub async fn sizes(&self, suffix: &str) -> Result<BTreeMap<String, u64>, Error> {
         let listed = self.store.list_with_delimiter(Some(&self.folder)).await;
         let listed = listed.map_err(|error| self.failed("list", "", error))?.objects;
-        let sizes: BTreeMap<_, _> = listed.iter().filter_map(|it| Some((it.location.filename()?, it.size))).collect();
-        Ok(files.iter().map(|file| sizes.get(file.as_str()).copied()).collect())
+        let sizes = listed.iter().filter_map(|it| Some((it.location.filename()?.to_owned(), it.size)));
+        Ok(sizes.filter(|(file, _)| file.ends_with(suffix)).collect())
     }
 
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {

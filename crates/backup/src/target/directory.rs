@@ -5,6 +5,7 @@ use bytes::Bytes;
 use seedlog_log::atomic_file;
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::{Disk, Lock, OpenMode};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,13 +41,17 @@ impl Directory {
         .await
     }
 
-    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+    pub async fn sizes(&self, suffix: &'static str) -> Result<BTreeMap<String, u64>, Error> {
         let (disk, dir) = (self.disk.clone(), self.dir.clone());
-        let size = move |path: PathBuf| match disk.open(&path, OpenMode::Read).and_then(|file| file.len()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            size => size.map(Some).map_err(|error| failed("read", &path, error)),
-        };
-        blocking(move || files.iter().map(|file| size(dir.join(file))).collect()).await
+        blocking(move || {
+            let files = disk.list(&dir).map_err(|error| failed("list", &dir, error))?;
+            let with_size = |file: String| {
+                let size = disk.open(&dir.join(&file), OpenMode::Read).and_then(|opened| opened.len());
+                size.map_err(|error| failed("read", &dir.join(&file), error)).map(|size| (file, size))
+            };
+            files.into_iter().filter(|file| file.ends_with(suffix)).map(with_size).collect()
+        })
+        .await
     }
 
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use crate::manifest;
 use bytes::Bytes;
 use directory::Directory;
 use seedlog_runtime::disk::Disk;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -59,12 +60,12 @@ impl Target {
         }
     }
 
-    /// The size of each file in bytes. `None` if there is no such file.
-    pub async fn sizes(&self, files: Vec<String>) -> Result<Vec<Option<u64>>, Error> {
+    /// The files whose names end with `suffix`, and their sizes in bytes.
+    pub async fn sizes(&self, suffix: &'static str) -> Result<BTreeMap<String, u64>, Error> {
         match self {
-            Target::Directory(directory) => directory.sizes(files).await,
+            Target::Directory(directory) => directory.sizes(suffix).await,
             #[cfg(feature = "bucket")]
-            Target::Bucket(bucket) => bucket.sizes(files).await,
+            Target::Bucket(bucket) => bucket.sizes(suffix).await,
         }
     }
 

@@ -160,6 +160,8 @@ fn damage_is_refused_and_the_error_names_the_file() {
     fs::remove_file(&chunks(&target)[0].0).unwrap();
     assert!(refused(&create).contains("chunk is missing"));
     assert!(refused(&["backup", "verify", &target]).contains("chunk is missing"));
+    fs::remove_file(Path::new(&target).join("manifest")).unwrap();
+    assert!(refused(&create).contains("its file manifest is missing"));
 }
 
 #[test]
@@ -171,7 +173,9 @@ fn an_interrupted_backup_is_no_backup_until_it_is_continued() {
     let interrupted = (0..20).map(|number| scratch.path(&number.to_string())).find(|target| {
         let mut child =
             seedlog(&["backup", "create", target, "--addr", &node.rpc]).stdout(Stdio::null()).spawn().unwrap();
-        while !Path::new(target).join("manifest").exists() {
+        while !fs::read(Path::new(target).join("manifest"))
+            .is_ok_and(|bytes| bytes.windows(6).any(|it| it == b".chunk"))
+        {
             std::thread::yield_now();
         }
         child.kill().unwrap();

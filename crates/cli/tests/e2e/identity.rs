@@ -43,12 +43,13 @@ fn a_command_refuses_the_servers_of_two_clusters() {
     let nodes = [(); 2].map(|()| Node::start_with(&[]));
     let both = format!("{},{}", nodes[0].rpc, nodes[1].rpc);
     // On a busy machine, the second answer may come too late.
-    let says = |command, wanted| {
-        let output = run(&[command, "--addr", &both], b"");
+    let says = |command: &[&str], wanted| {
+        let output = run(&[command, &[&*both]].concat(), b"");
         (!output.status.success() && text(&[output.stdout, output.stderr].concat()).contains(wanted)).then_some(())
     };
-    within(SOON, || says("produce", "the servers are of different clusters"));
-    within(SOON, || says("doctor", "OTHER_CLUSTER"));
+    within(SOON, || says(&["produce", "--addr"], "the servers are of different clusters"));
+    within(SOON, || says(&["mirror", "--status", "--addr", &nodes[0].rpc, "--from"], "of different clusters"));
+    within(SOON, || says(&["doctor", "--addr"], "OTHER_CLUSTER"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -72,12 +72,13 @@ impl Session {
         let progress = self.shared.progress.borrow();
         let partitions = progress.partitions.keys().map(|number| number.cast_signed()).collect();
         let owned = Some(ByTopic { name: self.topic.clone(), partitions }).filter(|it| !it.partitions.is_empty());
-        let subscription = consumer::encode(&Subscription {
+        let subscription = Subscription {
             topics: vec![self.topic.clone()],
             generation: if owned.is_some() { progress.generation } else { -1 },
             owned: owned.into_iter().collect(),
             ..Subscription::default()
-        });
+        }
+        .to_bytes();
         let protocol = |it: &Strategy| GroupProtocol { name: it.name().to_owned(), subscription: subscription.clone() };
         let ms = |time: Duration| time.as_millis().try_into().unwrap_or(i32::MAX);
         JoinGroupRequest {
@@ -105,7 +106,7 @@ impl Session {
         let topics: BTreeSet<String> = members.iter().flat_map(|member| member.topics.clone()).collect();
         let counts = self.counts(&topics).await?;
         let assigned = joined.members.iter().zip(assign(strategy, &members, &counts)).map(|(member, assignment)| {
-            MemberAssignment { member_id: member.member_id.clone(), assignment: consumer::encode(&assignment) }
+            MemberAssignment { member_id: member.member_id.clone(), assignment: assignment.to_bytes() }
         });
         self.assigned_from = Some((topics, counts));
         Ok(assigned.collect())
