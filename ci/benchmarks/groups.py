@@ -1,6 +1,7 @@
 """The program of `ci/bench groups`. docs/benchmarks.md explains the measurements."""
 
 import asyncio
+import itertools
 import json
 import multiprocessing
 import random
@@ -9,6 +10,7 @@ import resource
 import struct
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import table
@@ -66,15 +68,21 @@ def reading(cluster: Cluster) -> None:
     cluster.seedlog("bench", f"--addr={cluster.nodes[0].address}", "--mode=batch", "-t", "read", "--partitions=6",
                     "--size=200", f"--count={RECORDS}", "--warm-up=0")  # fmt: skip
     own = [SEEDLOG, "consume", f"--addr={cluster.brokers}", "-t", "read", "--follow", "-n"]
-    kcat = ["kcat", "-q", "-b", cluster.brokers, "-c", RECORDS, "-Xauto.offset.reset=earliest", "-Xqueued.min.messages=10000000",
-            "-Xqueued.max.messages.kbytes=1000000"]  # fmt: skip
+    kcat = ["kcat", "-q", "-b", cluster.brokers, "-Xauto.offset.reset=earliest", "-Xqueued.min.messages=10000000",
+            "-Xqueued.max.messages.kbytes=1000000", "-c"]  # fmt: skip
+    names = (f"readers-{number}" for number in itertools.count())
+
+    def reading_seconds(command: list, flags: Callable[[], list]) -> float:
+        """Without the start and the end of the command, which a run for one record shows."""
+        return seconds(*command, RECORDS, *flags()) - seconds(*command, 1, *flags())
+
     rounds = [
         (
-            seconds(*own, RECORDS) / seconds(*own, RECORDS, "-g", f"own-{number}"),
-            seconds(*kcat, "-C", "-t", "read") / seconds(*kcat, "-G", f"kcat-{number}", "read"),
-            seconds(*own, 1, "-g", f"first-{number}"),
+            reading_seconds(own, list) / reading_seconds(own, lambda: ["-g", next(names)]),
+            reading_seconds(kcat, lambda: ["-C", "-t", "read"]) / reading_seconds(kcat, lambda: ["-G", next(names), "read"]),
+            seconds(*own, 1, "-g", next(names)),
         )
-        for number in range(ROUNDS)
+        for _ in range(ROUNDS)
     ]
     own_rates, kcat_rates, firsts = zip(*rounds)
     table.row("`seedlog consume`: rate in a group, against none", own_rates, least=0.9)

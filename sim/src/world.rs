@@ -355,7 +355,9 @@ impl World {
         let (monitor, mut inner) = (agent.node().monitor(), self.lock());
         let (bytes, _) = monitor.relocated();
         if bytes > inner.relocated_bytes {
-            inner.relocated_bytes = bytes;
+            if std::mem::replace(&mut inner.relocated_bytes, bytes) == 0 {
+                inner.count("runs_that_relocate");
+            }
             inner.count("relocated");
             let old = monitor.topics().into_iter().find(|topic| Some(&*topic.name) == inner.old_topic);
             if old.is_some_and(|topic| topic.partitions.iter().any(|partition| partition.relocated_bytes > 0)) {

@@ -3,7 +3,9 @@
 use crate::failure::Failure;
 use clap::ValueEnum;
 use serde::Serialize;
+use std::fs::File;
 use std::io::{self, Write};
+use std::os::fd::AsFd as _;
 use std::process::ExitCode;
 
 /// The format of results.
@@ -45,9 +47,14 @@ pub fn json(value: &impl Serialize) -> Result<Reader, Failure> {
     bytes(&line)
 }
 
+/// Unlike [`io::stdout`], this file reports the error if stdout is not open for writing.
+pub fn stdout() -> Result<File, Failure> {
+    let file = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    file.map_err(|error| Failure::new(format!("cannot write to stdout: {error}")))
+}
+
 pub fn bytes(bytes: &[u8]) -> Result<Reader, Failure> {
-    let mut stdout = io::stdout().lock();
-    written(stdout.write_all(bytes).and_then(|()| stdout.flush()))
+    written(stdout()?.write_all(bytes))
 }
 
 /// Prints the result of a command that has succeeded.

@@ -65,6 +65,12 @@ impl Received {
         Received { batches: batches.into(), ..Received::default() }
     }
 
+    /// About the number of records that are left.
+    pub fn count(&self) -> usize {
+        let count = |stored: &StoredBatch| Batch::count_of(&stored.batch).unwrap_or(0) as usize;
+        self.decoded.len() + self.batches.iter().map(count).sum::<usize>()
+    }
+
     pub fn pop(&mut self) -> Option<Result<Record, Error>> {
         loop {
             if let Some(record) = self.decoded.next() {

@@ -1,7 +1,7 @@
 //! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to answer a request.
 
 use crate::message::{Request, Response};
-use seedlog_log::{BadGroup, GroupChange, Groups};
+use seedlog_log::{BadGroup, GroupChange, Groups, Topics};
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -45,6 +45,7 @@ pub(crate) struct Context<'a, R> {
     pub name: &'a str,
     pub now: Duration,
     pub log: &'a Groups,
+    pub topics: &'a Topics,
     pub actions: &'a mut Vec<Action<R>>,
 }
 

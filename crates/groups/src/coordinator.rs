@@ -5,7 +5,7 @@ use crate::group::Group;
 use crate::message::{Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::HeartbeatResponse;
-use seedlog_log::{Generation, Groups};
+use seedlog_log::{Generation, Groups, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl<R> Coordinator<R> {
     }
 
     /// `now` never decreases. `log` is the applied state, which includes each change that [`Event::Proposed`] reports.
-    pub fn handle(&mut self, now: Duration, log: &Groups, event: Event<R>) -> Vec<Action<R>> {
+    pub fn handle(&mut self, now: Duration, log: &State, event: Event<R>) -> Vec<Action<R>> {
         let mut actions = Vec::new();
         let names = match &event {
             Event::Request(request, _) => vec![request.group().to_owned()],
@@ -48,7 +48,7 @@ impl<R> Coordinator<R> {
         };
         let mut event = Some(event);
         for name in &names {
-            let context = &mut Context { name, now, log, actions: &mut actions };
+            let context = &mut Context { name, now, log: &log.groups, topics: &log.topics, actions: &mut actions };
             self.handle_for(event.take().unwrap_or(Event::Tick), context);
         }
         actions

@@ -24,7 +24,7 @@ pub(crate) struct Group<R> {
     /// When the wait for the joins began, or that for the assignments.
     pub waits_since: Duration,
     pub is_proposing: bool,
-    /// The last member gets its answer when the log has the empty generation. So its next command finds no member.
+    /// A member gets its answer when the log knows that it is gone. So neither a new leader nor its next command finds it.
     pub leaving: Vec<(R, LeaveGroupResponse)>,
 }
 
@@ -33,10 +33,10 @@ impl<R> Group<R> {
     pub fn new(stored: Arc<Generation>, now: Duration) -> Group<R> {
         Group {
             protocol_type: stored.protocol_type.clone(),
-            sessions: stored.members.iter().map(|member| (member.id.clone(), Session::of(member, now))).collect(),
+            sessions: stored.present().map(|member| (member.id.clone(), Session::of(member, now))).collect(),
+            is_rebalancing: stored.has_lost_members(),
             stored,
             offered_ids: BTreeMap::new(),
-            is_rebalancing: false,
             waits_since: now,
             is_proposing: false,
             leaving: Vec::new(),
@@ -61,7 +61,8 @@ impl<R> Group<R> {
         if self.sessions.contains_key(id) {
             return Ok(());
         }
-        Err(if self.instance(instance_id).is_some() { BadGroup::FencedInstance } else { BadGroup::UnknownMember })
+        let is_replaced = !id.is_empty() && self.instance(instance_id).is_some();
+        Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember })
     }
 
     /// Renews the session of a member of the current generation.
@@ -124,7 +125,7 @@ impl<R> Group<R> {
             self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
             response.members.push(LeftMember { member, error });
         }
-        if self.sessions.is_empty() && response.members.iter().any(|left| left.error == ErrorCode::NONE) {
+        if response.members.iter().any(|left| left.error == ErrorCode::NONE) {
             return self.leaving.push((reply, response));
         }
         context.answer(Some(reply), || Response::Leave(response));

@@ -6,8 +6,10 @@ use crate::message::{Response, code_of};
 use crate::session::Session;
 use bytes::Bytes;
 use seedlog_kafka::ErrorCode;
+use seedlog_kafka::consumer::{self, Assignment, Subscription};
 use seedlog_kafka::messages::{JoinGroupResponse, JoinedMember, SyncGroupResponse};
-use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember};
+use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember, Topics};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The first member of a group waits so long for others that were started with it.
@@ -34,7 +36,7 @@ impl<R> Group<R> {
         expired.iter().for_each(|(id, reason)| self.expel(id, ErrorCode::UNKNOWN_MEMBER_ID, reason, context));
         !expired.is_empty()
             || self.offered_ids.len() < offered
-            || (self.is_rebalancing && self.stored.members.is_empty())
+            || (self.is_rebalancing && (self.stored.members.is_empty() || self.sessions.is_empty()))
     }
 
     /// Only answers syncs while a change of the group is under way.
@@ -43,7 +45,7 @@ impl<R> Group<R> {
         if self.is_proposing {
             return;
         }
-        if !self.is_rebalancing && self.needs_rebalance() {
+        if !self.is_rebalancing && self.needs_rebalance(context.topics) {
             (self.is_rebalancing, self.waits_since) = (true, context.now);
             for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
                 session.heard = context.now;
@@ -61,6 +63,12 @@ impl<R> Group<R> {
                 return self.propose(GroupChange::BeginGeneration(self.next_generation()), context);
             }
         }
+        let has_session =
+            |it: &GroupMember| self.sessions.contains_key(&it.id) || self.instance(it.instance_id.as_deref()).is_some();
+        let ids: Vec<String> = self.stored.present().filter(|it| !has_session(it)).map(|it| it.id.clone()).collect();
+        if !ids.is_empty() {
+            return self.propose(GroupChange::RemoveMembers { generation: self.stored.number, ids }, context);
+        }
         for (reply, response) in self.leaving.drain(..) {
             context.answer(Some(reply), || Response::Leave(response));
         }
@@ -70,9 +78,14 @@ impl<R> Group<R> {
     }
 
     /// A rebalance starts when a member comes, goes or changes its subscription. A member can also ask for one: it joins
-    /// although it has its assignment, for example because its topic has more partitions.
-    fn needs_rebalance(&self) -> bool {
+    /// although it has its assignment, for example because its topic has more partitions. A static member that has
+    /// started again cannot know that it should have asked, so the group looks for partitions without an owner.
+    fn needs_rebalance(&self, topics: &Topics) -> bool {
         let stored = &self.stored;
+        let has_restarted = |session: &Session<R>| session.is_restarted && session.joining.is_some();
+        if self.sessions.values().any(has_restarted) && has_partition_without_owner(stored, topics) {
+            return true;
+        }
         let continues = |session: &Session<R>| {
             let asks = stored.is_assigned && session.joining.is_some() && !session.is_restarted;
             !asks && self.predecessor(session).is_some_and(|member| session.has_subscription_of(member, stored))
@@ -149,10 +162,29 @@ impl<R> Group<R> {
     }
 }
 
-/// Only the leader of a generation without assignments gets the members. A restarted leader must not assign again.
+/// Whether the assignments leave out a partition of a topic that a member has subscribed to.
+fn has_partition_without_owner(generation: &Generation, topics: &Topics) -> bool {
+    if !generation.is_assigned || generation.protocol_type != consumer::PROTOCOL_TYPE {
+        return false;
+    }
+    let mut owned: BTreeMap<String, BTreeSet<i32>> = BTreeMap::new();
+    for member in &generation.members {
+        for name in consumer::decode::<Subscription>(&member.subscription).unwrap_or_default().topics {
+            owned.entry(name).or_default();
+        }
+        for assigned in consumer::decode::<Assignment>(&member.assignment).unwrap_or_default().topics {
+            owned.entry(assigned.name).or_default().extend(assigned.partitions);
+        }
+    }
+    let partitions = |name| topics.find(name).and_then(|id| topics.get(id)).map_or(0, |topic| topic.partitions.len());
+    owned.iter().any(|(name, numbers)| numbers.len() < partitions(name))
+}
+
+/// Only the leader gets the members. A restarted leader gets them, too, because only the leader notices added partitions.
+/// The group ignores its new assignments.
 fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
     let leads = generation.leader == member.id;
-    let members = generation.members.iter().filter(|_| leads && !generation.is_assigned).map(|member| JoinedMember {
+    let members = generation.members.iter().filter(|_| leads).map(|member| JoinedMember {
         member_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         subscription: Bytes::copy_from_slice(&member.subscription),
@@ -160,7 +192,7 @@ fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
     JoinGroupResponse {
         generation: generation.number.cast_signed(),
         protocol: generation.protocol.clone(),
-        leader_id: if leads && generation.is_assigned { "former-leader" } else { &generation.leader }.to_owned(),
+        leader_id: generation.leader.clone(),
         member_id: member.id.clone(),
         members: members.collect(),
         ..JoinGroupResponse::default()

@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     fn handle(&mut self, event: Event<&'static str>) {
-        for action in self.coordinator.handle(self.now, &self.log.groups, event) {
+        for action in self.coordinator.handle(self.now, &self.log, event) {
             match action {
                 Action::Answer(id, response) => {
                     assert_eq!(Response::decode(&response.encode()).as_ref(), Some(&response));
@@ -91,7 +91,7 @@ impl Cluster {
         self.join_with(id, |request, _| {
             request.member_id = if is_new { "" } else { id }.into();
             request.instance_id = instance.map(str::to_owned);
-            request.protocols[0].subscription = subscription.to_bytes();
+            request.protocols[0].subscription = subscription.to_bytes(true);
         });
     }
 
@@ -155,6 +155,7 @@ fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session()
     cluster.pass(SESSION * 9 / 10);
     assert_eq!((cluster.heartbeat("a", 2), &cluster.proposed), (ErrorCode::NONE, &None));
     cluster.pass(SESSION / 10);
+    cluster.apply();
     let told = [cluster.heartbeat("a", 2), cluster.heartbeat("b", 2)];
     assert_eq!(told, [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::UNKNOWN_MEMBER_ID]);
     cluster.join("b", false, None, "t");
@@ -181,14 +182,24 @@ fn a_static_member_keeps_its_assignment_over_a_restart_unless_its_topics_change(
     let mut cluster = Cluster::with(&["a1", "b"], Some("a"));
     cluster.join("a2", true, Some("a"), "t");
     cluster.apply();
-    assert_eq!(cluster.joined("a2"), (2, 0));
-    cluster.sync("a2", 2, &[]);
+    assert_eq!(cluster.joined("a2"), (2, 2));
+    cluster.sync("a2", 2, &["a2", "b"]);
     assert_eq!(cluster.assigned("a2"), b"a1");
     assert_eq!(
         [cluster.heartbeat("a1", 2), cluster.heartbeat("b", 2)],
         [ErrorCode::FENCED_INSTANCE_ID, ErrorCode::NONE]
     );
     cluster.join("a3", true, Some("a"), "other");
+    assert_eq!(cluster.heartbeat("b", 2), ErrorCode::REBALANCE_IN_PROGRESS);
+}
+
+#[test]
+fn the_restart_of_a_static_member_starts_a_rebalance_if_a_partition_has_no_owner() {
+    let mut cluster = Cluster::with(&["a1", "b"], Some("a"));
+    let payload = Command::CreateTopic { name: "t".into(), settings: Default::default() }.encode().into();
+    cluster.log.apply(&Entry { id: EntryId::default(), kind: Kind::Command, time_ms: 0, payload }).unwrap();
+    assert_eq!(cluster.heartbeat("b", 2), ErrorCode::NONE);
+    cluster.join("a2", true, Some("a"), "t");
     assert_eq!(cluster.heartbeat("b", 2), ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
@@ -200,6 +211,21 @@ fn the_last_member_leaves_when_the_log_has_the_empty_generation() {
     assert!(cluster.answers.is_empty());
     cluster.apply();
     assert!(cluster.answers["a"].error() == ErrorCode::NONE && cluster.coordinator.is_idle());
+}
+
+#[test]
+fn a_new_leader_does_not_wait_for_a_member_that_has_left() {
+    let mut cluster = Cluster::with(&["a", "b"], None);
+    let members = vec![LeavingMember { member_id: "b".into(), instance_id: None }];
+    cluster.send("b", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
+    assert!(cluster.answers.is_empty());
+    cluster.apply();
+    assert_eq!(cluster.answers["b"].error(), ErrorCode::NONE);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups);
+    assert_eq!(cluster.heartbeat("a", 2), ErrorCode::REBALANCE_IN_PROGRESS);
+    cluster.join("a", false, None, "t");
+    cluster.apply();
+    assert_eq!(cluster.joined("a"), (3, 1));
 }
 
 #[test]

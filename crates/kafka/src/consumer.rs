@@ -25,9 +25,10 @@ messages! {
 }
 
 impl Subscription {
-    /// Uses version 0 if the member owns no partitions, because Sarama 1.22 refuses the fields of later versions.
-    pub fn to_bytes(&self) -> Bytes {
-        encode(self, if self.owned.is_empty() { 0 } else { 2 })
+    /// Only a cooperative strategy gets the later fields. Sarama 1.22 refuses them, and the cooperative strategy of
+    /// librdkafka crashes without them.
+    pub fn to_bytes(&self, is_cooperative: bool) -> Bytes {
+        encode(self, if is_cooperative { 2 } else { 0 })
     }
 }
 

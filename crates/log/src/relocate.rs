@@ -50,6 +50,13 @@ pub struct Need {
 #[derive(Debug, Default)]
 pub struct TrimmedBytes(BTreeMap<PartitionId, (u64, u64)>);
 
+impl TrimmedBytes {
+    /// About the length of the partition's live frames, at the last call of [`Reader::space`].
+    pub fn live_bytes(&self, partition: &PartitionState) -> u64 {
+        self.0.get(&partition.id).map_or(0, |(_, trimmed)| partition.appended_bytes.saturating_sub(*trimmed))
+    }
+}
+
 impl Reader {
     /// About the length of the entries before the entry `index`. Reads no file.
     pub fn bytes_before(&self, index: u64) -> u64 {

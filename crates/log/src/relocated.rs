@@ -7,13 +7,13 @@ use crate::chunk::{Chunk, has_record, lacks_record};
 use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
-use crate::segment::format::{FRAME_HEADER_BYTES, Frame};
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader};
 use crate::state::codec;
 use crate::state::command::Command;
 use crate::state::extents::{Extent, Extents};
 use crate::state::partition::PartitionId;
-use crate::state::relocation::{RELOCATION_HEAD_BYTES_MAX, Relocation};
-use bytes::{Buf as _, Bytes};
+use crate::state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
+use bytes::Bytes;
 use std::ops::Range;
 
 impl Reader {
@@ -32,7 +32,8 @@ impl Reader {
     }
 
     /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the batch with `offset`. Unless
-    /// `is_checked`, damage can make the result wrong.
+    /// `is_checked` and the whole entry is sound, damage can make the result wrong. Damage is no error here, because it
+    /// may be in deleted records, and must not stop the relocation of the others.
     pub(crate) fn bytes_before_relocated(
         &self,
         partition: PartitionId,
@@ -43,7 +44,13 @@ impl Reader {
         if offset == extent.first_offset {
             return Ok(extent.bytes_before);
         }
-        Ok(self.read_extent(partition, extent, offset..offset + 1, (!is_checked).then_some(0))?.0)
+        let possible = extent.bytes_before..=extent.bytes_before.saturating_add(RELOCATION_BYTES_MAX as u64);
+        match self.read_extent(partition, extent, offset..offset + 1, (!is_checked).then_some(0)) {
+            Ok((bytes, _)) if is_checked || possible.contains(&bytes) => Ok(bytes),
+            Err(error) if error.index_at().is_none() => Err(error),
+            Err(_) if is_checked => self.bytes_before_relocated(partition, extent, offset, false),
+            _ => Ok(extent.bytes_before),
+        }
     }
 
     /// Returns the appended bytes before the frames, and the frames. Without `bytes_max`, reads the whole entry.
@@ -101,8 +108,8 @@ fn read_part(
     Ok(Some((bytes_before.saturating_add(start as u64), part)))
 }
 
-/// The frames of `bytes` that have the first of `offsets`, and the appended bytes before them. `None` if a frame is
-/// damaged, or if none has the first offset.
+/// The frames of `bytes` that have the first of `offsets`, and the appended bytes before them. They end before a
+/// damaged frame. `None` if no sound frame has the first offset.
 fn frames_of(
     mut bytes: Bytes,
     mut bytes_before: u64,
@@ -111,12 +118,15 @@ fn frames_of(
 ) -> Option<(u64, Vec<Frame>)> {
     let (mut frames, mut offset) = (Vec::new(), offsets.start);
     while !bytes.is_empty() && offset < offsets.end {
-        let frame = Frame::decode(&bytes, 0, 0).ok()?;
-        bytes.advance(frame.header.frame_length());
-        if frames.is_empty() && frame.header.placement.next_offset() <= offset {
-            bytes_before = bytes_before.saturating_add(frame.header.frame_length() as u64);
+        let Some(header) = FrameHeader::decode(&bytes, 0, 0).filter(|it| it.frame_length() <= bytes.len()) else {
+            break;
+        };
+        let whole = bytes.split_to(header.frame_length());
+        if frames.is_empty() && header.placement.next_offset() <= offset {
+            bytes_before = bytes_before.saturating_add(whole.len() as u64);
             continue;
         }
+        let Ok(frame) = Frame::decode(&whole, 0, 0) else { break };
         offset = has_record(&frame, partition, offset).then_some(frame.header.placement.next_offset())?;
         frames.push(frame);
     }

@@ -89,7 +89,7 @@ impl Running {
     fn handle(&mut self, node: &Node, event: Event<Reply>) {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
-        let actions = self.coordinator.handle(self.now, &node.applied().state.groups, event);
+        let actions = self.coordinator.handle(self.now, &node.applied().state, event);
         for action in actions {
             match action {
                 // The member may be gone.

@@ -112,7 +112,7 @@ impl Relocator {
         let held_back =
             |obstacle, sizes: Vec<_>| Some(HeldBack { obstacle, dead_bytes, topics: largest(&state, sizes) });
         if !(is_short || is_forced || dead_bytes > dead_min.max(live_bytes)) {
-            let sizes = state.topics.partitions().map(|it| (it.id, it.kept_bytes));
+            let sizes = state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
             let is_in_the_way = is_full && live_bytes > dead_bytes;
             return Ok(Step::Idle(is_in_the_way.then(|| held_back(Obstacle::AllLive, sizes.collect())).flatten()));
         }
@@ -139,7 +139,8 @@ impl Relocator {
             payloads => payloads?,
         };
         if payloads.is_empty() {
-            let sizes = state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(it.kept_bytes)));
+            let sizes =
+                state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(self.trimmed.live_bytes(it))));
             return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
         }
         // The state machine would copy the topics while this task has them.

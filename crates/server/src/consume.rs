@@ -145,6 +145,8 @@ impl Reader {
         if field == Field::Batches {
             answer.batches = batches;
         } else {
+            // Decoded records can take far more memory than their batches, and count only afterwards.
+            self.service.caller().account.turn().await;
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
             (answer.records, bytes) = self

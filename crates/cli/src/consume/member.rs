@@ -67,6 +67,7 @@ async fn copy(
     shape: &Shape,
 ) -> Result<(), Failure> {
     let (mut records_max, mut partitions, mut is_first) = (1, Vec::new(), true);
+    let mut buffer = Vec::new();
     while !stop.is_reached() && (args.follow || !consumer.is_at_end()) {
         let polled = select! {
             () = signals.next() => return Ok(()),
@@ -85,7 +86,7 @@ async fn copy(
         rest.iter().take(1).for_each(|record| consumer.put_back(record));
         let (began, mut is_signalled) = (clock::now(), false);
         let written = select! {
-            written = write(admitted, shape) => written,
+            written = write(admitted, shape, &mut buffer) => written,
             () = async {
                 signals.next().await;
                 is_signalled = true;
@@ -112,10 +113,13 @@ async fn explain_the_wait() -> Infallible {
 }
 
 /// Writes on another thread, so that a full pipe does not keep the command from its signals.
-async fn write(records: &[Record], shape: &Shape) -> Result<Reader, Failure> {
-    let mut bytes = Vec::new();
+async fn write(records: &[Record], shape: &Shape, buffer: &mut Vec<u8>) -> Result<Reader, Failure> {
+    let mut bytes = std::mem::take(buffer);
+    bytes.clear();
     output::written(records.iter().try_for_each(|record| shape.write(&mut bytes, record)))?;
-    blocking(move || output::bytes(&bytes)).await
+    let written;
+    (written, *buffer) = blocking(move || (output::bytes(&bytes), bytes)).await;
+    written
 }
 
 /// A group cannot get deleted records back, so the command warns and goes on.

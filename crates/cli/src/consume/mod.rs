@@ -19,7 +19,7 @@ use seedlog_client::{DEFAULT_TOPIC, Record, Strategy, TraceContext};
 use show::Shape;
 use source::Source;
 pub use start::StartAt;
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::pin::pin;
 use std::process::ExitCode;
 
@@ -147,7 +147,7 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     }
     let mut source = Source::open(&cluster, &args.topic, addr, args.partition, args.from, args.follow).await?;
     if args.count != Some(0) {
-        copy(&mut source, BufWriter::with_capacity(64 << 10, io::stdout().lock()), stop, &shape).await?;
+        copy(&mut source, BufWriter::with_capacity(64 << 10, crate::output::stdout()?), stop, &shape).await?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -29,7 +30,8 @@ impl Input {
     /// If the file cannot be opened, or is a directory.
     pub fn open(path: &Path) -> io::Result<Input> {
         if path.as_os_str() == "-" {
-            return Ok(Input::new(io::stdin(), None, CHUNK_BYTES));
+            // `io::stdin` takes a file that is not open for reading for an empty one.
+            return Ok(Input::new(File::from(io::stdin().as_fd().try_clone_to_owned()?), None, CHUNK_BYTES));
         }
         let file = File::open(path)?;
         let metadata = file.metadata()?;

@@ -2,9 +2,11 @@
 
 use crate::cluster::free_ports;
 use crate::node::{Node, SOON, must, run, text};
+use futures_util::future::join;
 use seedlog_client::{Cluster, Error, Start};
 use seedlog_runtime::clock;
 use std::process::Command;
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tails_and_backups_do_not_continue_in_another_history() {
@@ -31,6 +33,13 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
         clock::timeout(SOON, both).await.unwrap().map(|read| read.map(|record| text(&record.value)))
     };
     assert_eq!(next().await, ["old"; 2].map(|value| Ok(value.to_owned())));
+    // These two have read no record. Each waits for one.
+    let (mut late_one, mut late_all) = (cluster.tail(Start::Latest), cluster.topic_tail(Start::Latest));
+    let mut late = async |wait| {
+        let both = join(clock::timeout(wait, late_one.next()), clock::timeout(wait, late_all.next())).await;
+        [both.0.ok(), both.1.ok().map(|read| read.map_err(|failed| failed.error))].map(|read| read?.err())
+    };
+    assert_eq!(late(Duration::from_secs(2)).await, [None, None]);
     node.kill();
 
     let _node = start(&copy);
@@ -41,6 +50,7 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
         produce(b"new\n");
     }
     assert_eq!(next().await, lost, "the partition has another record");
+    assert_eq!(late(SOON).await, lost.clone().map(Result::err));
     let refused = run(&backup, b"");
     assert_eq!(refused.status.code(), Some(1));
     assert!(text(&refused.stderr).contains("has lost committed entries"), "{}", text(&refused.stderr));

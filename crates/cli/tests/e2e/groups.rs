@@ -85,8 +85,9 @@ fn members_share_the_partitions_also_later_ones_and_commit_when_they_are_interru
 #[test]
 fn records_that_stdout_does_not_take_are_not_committed() {
     let (_node, user) = start(&[]);
-    let full = std::fs::File::create("/dev/full").unwrap();
-    assert_eq!(user.command("consume -t t -g g").stdout(full).output().unwrap().status.code(), Some(1));
+    for stdout in [std::fs::File::create("/dev/full"), std::fs::File::open("/dev/null")] {
+        assert_eq!(user.command("consume -t t -g g").stdout(stdout.unwrap()).output().unwrap().status.code(), Some(1));
+    }
     assert_eq!(sorted(user.must("consume -t t -g g")), "abcde");
 
     // The record is larger than the pipe, and the test does not read the pipe.

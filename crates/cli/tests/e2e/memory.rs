@@ -139,6 +139,18 @@ async fn readers_that_do_not_read_are_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn small_requests_for_all_topics_count_these_topics() {
+    let small = Small::start();
+    let client = seedlog_client::Client::connect(&small.node.rpc).unwrap();
+    for number in 0..900 {
+        client.topic(&format!("{number:0249}")).create_topic(Default::default()).await.unwrap();
+    }
+    // Metadata of version 1 without a client id, for all topics.
+    let _held = hold(&small.node.rpc, 500, b"\0\0\0\x0e\0\x03\0\x01\0\0\0\0\xff\xff\xff\xff\xff\xff");
+    small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_large_reads_of_one_client_wait_for_each_other() {
     let small = Small::start();
     assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);

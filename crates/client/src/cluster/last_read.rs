@@ -3,11 +3,16 @@
 //! If a data directory goes back to an earlier copy, the cluster keeps its id and gives the same offsets, and even the
 //! same terms, to other records.
 
-use crate::client::Client;
+use crate::client::{Client, Start};
 use crate::error::Error;
 use seedlog_api::v1::Record;
+use seedlog_runtime::clock;
+use std::time::Duration;
 
-/// Identifies the last record that a tail has read.
+/// A server waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
+const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
+
+/// Identifies the last record that a tail has read, or the one before its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LastRead {
     pub offset: u64,
@@ -18,6 +23,12 @@ pub(super) struct LastRead {
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
         LastRead { offset: record.offset, term: record.term, append_time_ms: record.append_time_ms }
+    }
+
+    /// The record before a tail's first one. `None` if there is none, or if the server does not give it now.
+    pub async fn before(start: Start, client: &Client) -> Option<LastRead> {
+        let read = clock::timeout(BEFORE_WAITS_MAX, client.consume(start.offset()?.checked_sub(1)?)).await;
+        Some(LastRead::of(&read.ok()?.ok()?))
     }
 
     /// Reads the record again. A trimmed record cannot be compared, and passes.

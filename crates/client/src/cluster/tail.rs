@@ -157,10 +157,11 @@ impl ClusterTail {
         let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
         let client = self.cluster.bound(picked.client);
-        let (start, last) = (self.start, self.last);
+        let (start, last) = (self.start, &mut self.last);
         let opening = Box::pin(async move {
-            if let Some(last) = last {
-                last.check(&client).await?;
+            match *last {
+                Some(last) => last.check(&client).await?,
+                None => *last = LastRead::before(start, &client).await,
             }
             client.consume_stream(start).await
         });

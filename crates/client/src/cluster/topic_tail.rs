@@ -17,6 +17,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -73,15 +74,23 @@ struct Place {
     end: u64,
     /// The partition is in `due` or in `reads`.
     is_planned: bool,
-    /// The record before `read_from`, if the tail has read it.
-    last: Option<LastRead>,
+    /// The record before `read_from`. If it is unknown, a read sets it.
+    last: Arc<OnceLock<LastRead>>,
     /// When the last read ended, unless it failed.
     answered: Option<Instant>,
 }
 
 impl Place {
     fn at(start: Start, read_to: Option<u64>) -> Place {
-        Place { next: start, read_from: start, read_to, end: 0, is_planned: false, last: None, answered: None }
+        Place {
+            next: start,
+            read_from: start,
+            read_to,
+            end: 0,
+            is_planned: false,
+            last: Arc::default(),
+            answered: None,
+        }
     }
 }
 
@@ -116,6 +125,7 @@ impl TopicTail {
 
     /// Adds the records of the same answer that follow the last one, until `records` has `count_max`.
     pub(crate) fn add_received(&mut self, records: &mut Vec<Record>, count_max: usize) {
+        records.reserve(self.received.count().min(count_max).min(seedlog_api::ELEMENTS_MAX));
         let received = std::iter::from_fn(|| self.received.pop()?.ok());
         records.extend(received.take(count_max.saturating_sub(records.len())));
         if let Some(last) = records.last() {
@@ -194,14 +204,17 @@ impl TopicTail {
         {
             let (cluster, start) = (self.cluster.partition(partition), self.places[&partition].read_from);
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let Place { last, answered, .. } = self.places[&partition];
+            let (last, answered) = (self.places[&partition].last.clone(), self.places[&partition].answered);
             let was_tried = AtomicBool::new(false);
             let read = move |client: crate::Client| {
                 let checks = was_tried.swap(true, Ordering::Relaxed)
                     || answered.is_none_or(|answered| clock::now() - answered > UNCHECKED_PAUSE_MAX);
+                let last = last.clone();
                 async move {
-                    if let Some(last) = last.filter(|_| checks) {
-                        last.check(&client).await?;
+                    match last.get() {
+                        Some(last) if checks => last.check(&client).await?,
+                        Some(_) => {}
+                        None => _ = LastRead::before(start, &client).await.map(|before| last.set(before)),
                     }
                     client.fetch_batches(fetch).await
                 }
@@ -281,11 +294,9 @@ impl TopicTail {
                 let end = crate::tail::end_of(&batches, place.read_from.offset())?;
                 (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
                 place.answered = Some(answered);
-                place.last = batches.last().map(|it| LastRead {
-                    offset: end - 1,
-                    term: it.term,
-                    append_time_ms: it.append_time_ms,
-                });
+                let last =
+                    |it: &StoredBatch| LastRead { offset: end - 1, term: it.term, append_time_ms: it.append_time_ms };
+                place.last = Arc::new(batches.last().map(last).map_or_else(OnceLock::new, OnceLock::from));
                 (self.received, self.current) = (Received::new(batches), partition);
             }
             // The read began at the end of the partition.

@@ -26,8 +26,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// A message from the task to the consumer.
 pub enum Change {
-    /// A generation has begun. For each new partition: from where to read, and where it ends now.
-    Assigned(Vec<(u32, Range<u64>)>),
+    /// A generation has begun. For each new partition: its number, from where to read, and the offsets that it has.
+    Assigned(Vec<(u32, u64, Range<u64>)>),
     /// The consumer answers when it has noted its processed records.
     Revoke(Vec<u32>, oneshot::Sender<()>),
 }
@@ -181,7 +181,7 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 
 /// Finds where the new partitions start. A start that is no committed offset is committed before the first delivery, so
 /// that the next member does not choose a later one.
-async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, Range<u64>)>, Error> {
+async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
     if added.is_empty() {
         return Ok(Vec::new());
     }
@@ -204,7 +204,7 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
                 }
             }
         };
-        starts.push((partition, processed..next_offset));
+        starts.push((partition, processed, first_offset..next_offset));
         positions.push((partition, Position { processed, committed }));
     }
     shared.progress.send_modify(|progress| progress.partitions.extend(positions));

@@ -13,11 +13,13 @@ use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
 use crate::error::Error;
 use member::Change;
 use progress::Shared;
+use seedlog_api::ApiError;
 use seedlog_api::v1::{GroupTopic, Record};
 use seedlog_runtime::{Task, clock, select, watch};
 use session::Session;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -63,6 +65,8 @@ pub struct Consumer {
     tail: TopicTail,
     /// The partitions of this member, and where each ended when the member got it.
     ends: BTreeMap<u32, u64>,
+    /// The errors for committed offsets that were past the end of their partitions.
+    past_the_end: Vec<TailError>,
     /// The member has its partitions, and knows of no rebalance that takes them.
     is_assigned: bool,
     /// The partition of the last poll, and the offset after its records.
@@ -84,8 +88,8 @@ impl Consumer {
         let session = Session { shared: shared.clone(), topic, options, coordinator, assigned_from: None };
         let ((changed, changes), (troubled, troubles)) = (mpsc::unbounded_channel(), mpsc::channel(1));
         let (task, tail) = (Ok(Task::spawn(member::run(session, changed, troubled))), TopicTail::selective(cluster));
-        let (ends, is_assigned, delivered) = Default::default();
-        Consumer { shared, session_timeout, task, changes, troubles, tail, ends, is_assigned, delivered }
+        let (ends, past_the_end, is_assigned, delivered) = Default::default();
+        Consumer { shared, session_timeout, task, changes, troubles, tail, ends, past_the_end, is_assigned, delivered }
     }
 
     /// Waits for up to `records_max` records of one partition. Returns no records if the partitions of this member have
@@ -98,6 +102,10 @@ impl Consumer {
     /// The next poll goes on at the nearest offset. After an error that [`Error::is_passing`], the caller may poll again.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
         self.note_processed();
+        if let Some(failed) = self.past_the_end.pop() {
+            self.skip(&failed);
+            return Err(failed);
+        }
         let failed = |error| TailError { partition: None, error };
         let mut session_end = self.shared.session_end.subscribe();
         loop {
@@ -143,13 +151,15 @@ impl Consumer {
 
     /// Whether the polls have returned all records that the member's partitions had when it got them.
     pub fn is_at_end(&self) -> bool {
-        self.is_assigned && self.ends.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
+        self.is_assigned
+            && self.past_the_end.is_empty()
+            && self.ends.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
     }
 
     /// Commits all polled records now. The consumer also does this by itself: see [`ConsumerOptions::commit_every`].
     ///
     /// # Errors
-    /// [`ApiError::StaleMember`](crate::ApiError::StaleMember) if the group has gone on without this member. Another
+    /// [`ApiError::StaleMember`] if the group has gone on without this member. Another
     /// member then gets the records since the last commit, and the next poll joins again.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.note_processed();
@@ -192,9 +202,13 @@ impl Consumer {
     fn apply(&mut self, change: Change) {
         match change {
             Change::Assigned(added) => {
-                for (partition, offsets) in added {
-                    self.tail.seek(partition, offsets.start);
-                    self.ends.insert(partition, offsets.end);
+                for (partition, asked, Range { start: first, end: next }) in added {
+                    self.tail.seek(partition, asked);
+                    self.ends.insert(partition, next);
+                    if asked > next {
+                        let error = Error::Server(ApiError::OffsetOutOfRange { asked, first, next });
+                        self.past_the_end.push(TailError { partition: Some(partition), error });
+                    }
                 }
                 self.is_assigned = true;
             }

@@ -77,9 +77,11 @@ impl Session {
             generation: if owned.is_some() { progress.generation } else { -1 },
             owned: owned.into_iter().collect(),
             ..Subscription::default()
-        }
-        .to_bytes();
-        let protocol = |it: &Strategy| GroupProtocol { name: it.name().to_owned(), subscription: subscription.clone() };
+        };
+        let protocol = |it: &Strategy| GroupProtocol {
+            name: it.name().to_owned(),
+            subscription: subscription.to_bytes(*it == Strategy::CooperativeSticky),
+        };
         let ms = |time: Duration| time.as_millis().try_into().unwrap_or(i32::MAX);
         JoinGroupRequest {
             group: self.shared.group.clone(),

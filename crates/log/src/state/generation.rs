@@ -36,11 +36,22 @@ pub struct GroupMember {
     /// For the protocol of the generation.
     pub subscription: Vec<u8>,
     pub assignment: Vec<u8>,
+    /// The member has left or was removed, and the group waits for the joins of the others.
+    pub is_gone: bool,
 }
 
 impl Generation {
     pub fn member(&self, id: &str) -> Option<&GroupMember> {
         Some(&self.members[self.members.binary_search_by(|member| (*member.id).cmp(id)).ok()?])
+    }
+
+    /// The members that are not gone.
+    pub fn present(&self) -> impl Iterator<Item = &GroupMember> {
+        self.members.iter().filter(|member| !member.is_gone)
+    }
+
+    pub fn has_lost_members(&self) -> bool {
+        self.members.iter().any(|member| member.is_gone)
     }
 
     pub fn static_member(&self, instance_id: &str) -> Option<&GroupMember> {

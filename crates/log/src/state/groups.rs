@@ -76,6 +76,11 @@ pub enum GroupChange {
         offsets: BTreeMap<PartitionId, Option<Committed>>,
     },
     Delete,
+    /// These members are gone. A new leader then does not wait for them.
+    RemoveMembers {
+        generation: u32,
+        ids: Vec<String>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,9 +170,15 @@ impl Groups {
             GroupChange::ReplaceMember { generation, old_id, member } if generation == current.number => {
                 replaced(&current, &old_id, member)?
             }
-            GroupChange::Assign { generation, .. } | GroupChange::ReplaceMember { generation, .. } => {
-                return stale(generation);
+            GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
+                let group = self.by_name.get_mut(name).ok_or(BadGroup::Unknown)?;
+                let members = &mut Arc::make_mut(&mut group.generation).members;
+                members.iter_mut().for_each(|member| member.is_gone |= ids.contains(&member.id));
+                return Ok(());
             }
+            GroupChange::Assign { generation, .. }
+            | GroupChange::ReplaceMember { generation, .. }
+            | GroupChange::RemoveMembers { generation, .. } => return stale(generation),
             GroupChange::CommitOffsets { by, offsets } => {
                 check_committer(&current, &by)?;
                 // Kafka's clients name a topic without its id. The offset may be one of a deleted namesake.
@@ -185,15 +196,13 @@ impl Groups {
                 return Ok(());
             }
         };
-        let kept_max = next.members.is_empty().then(|| self.check_size(name, next.bytes())).transpose()?;
         let group = self.reserve(name, next.bytes(), now)?;
         if next.number != current.number && !current.members.is_empty() && !next.members.is_empty() {
             group.rebalances_ms.push(now.time_ms);
             group.rebalances_ms.drain(..group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT));
         }
-        let freed = kept_max.map_or(0, |bytes| group.reserved_bytes.saturating_sub(bytes + BYTES_KEPT_MAX));
         (group.generation, group.topics_end) = (next.into(), topics.next_id());
-        group.reserved_bytes -= freed;
+        let freed = group.release(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())
     }
@@ -228,6 +237,7 @@ impl Groups {
                 None => group.offsets.remove(&partition),
             };
         }
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(group.release(name));
         Ok(())
     }
 
@@ -249,11 +259,26 @@ impl Groups {
 
     /// Forgets the offsets of deleted partitions.
     pub(crate) fn keep_partitions(&mut self, exists: impl Fn(PartitionId) -> bool) {
-        self.by_name.values_mut().for_each(|group| group.offsets.retain(|partition, _| exists(*partition)));
+        for (name, group) in &mut self.by_name {
+            group.offsets.retain(|partition, _| exists(*partition));
+            self.reserved_bytes = self.reserved_bytes.saturating_sub(group.release(name));
+        }
     }
 }
 
 impl Group {
+    /// A group without members gives up most of the space that it does not need. Returns these bytes.
+    fn release(&mut self, name: &str) -> usize {
+        if !self.generation.members.is_empty() {
+            return 0;
+        }
+        let offsets: usize = self.offsets.values().map(Committed::bytes).sum();
+        let kept = GROUP_BYTES + name.len() + offsets + self.generation.bytes() + BYTES_KEPT_MAX;
+        let freed = self.reserved_bytes.saturating_sub(kept);
+        self.reserved_bytes -= freed;
+        freed
+    }
+
     fn has_expired(&self, counted_ms: u64, idle_ms: u64) -> bool {
         self.generation.members.is_empty() && counted_ms.saturating_sub(self.changed_ms) >= idle_ms
     }
@@ -264,8 +289,10 @@ fn check_committer(current: &Generation, committer: &Committer) -> Result<(), Ba
         let members = current.members.len();
         return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };
     };
-    if current.member(id).is_none() {
-        let is_replaced = instance_id.as_ref().is_some_and(|instance| current.static_member(instance).is_some());
+    if current.member(id).is_none_or(|member| member.is_gone) {
+        let successor = instance_id.as_ref().and_then(|instance| current.static_member(instance));
+        // librdkafka forgets its id after a long outage, and would end for good if it was told that it is replaced.
+        let is_replaced = !id.is_empty() && successor.is_some_and(|member| !member.is_gone);
         return Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember });
     }
     if *generation != current.number {

@@ -130,6 +130,34 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
 }
 
 #[test]
+fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_their_relocation() {
+    let (disk, mut log) = two_topics();
+    for value in ["damaged", "sound"] {
+        write(&mut log, Kind::Records, Append { partition: THIN, ..vec![value.into()].into() }.encode());
+    }
+    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    let move_all = |log: &mut Opened| {
+        let until = log.reader.next_index();
+        (0..20).for_each(|_| write(log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+        relocate(log, until, 1 << 20);
+    };
+    move_all(&mut log);
+    write(&mut log, Kind::Command, Command::Trim(vec![(THIN, 5)]).encode());
+    let damage = |store: &_| {
+        let file = disk.open(store, OpenMode::ReadWrite).unwrap();
+        let mut bytes = vec![0; file.len().unwrap() as usize];
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        bytes.windows(7).position(|it| it == b"damaged").map(|at| file.write_all_at(b"?", at as u64).unwrap())
+    };
+    assert_eq!(stores(&disk).iter().filter_map(|store| damage(store)).count(), 1);
+    for _ in 0..2 {
+        let location = log.writer.state().topics.location(THIN);
+        assert_eq!(log.reader.values(location, 5, 6, 9, usize::MAX).unwrap()[0].bytes, "sound");
+        move_all(&mut log);
+    }
+}
+
+#[test]
 fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
     let (disk, mut log) = two_topics();
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());

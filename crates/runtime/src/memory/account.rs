@@ -258,6 +258,15 @@ impl Account {
         Poll::Ready(())
     }
 
+    /// Returns when the connection may take more memory. Never returns if the connection must close: its end drops the
+    /// future.
+    pub async fn turn(&self) {
+        std::future::poll_fn(|context| self.poll_turn(context)).await;
+        if self.is_closed() {
+            std::future::pending().await
+        }
+    }
+
     /// Runs the handler of a call. Once the connection must close, the handler takes no further step and the result is
     /// `None`, because nothing would count its answer.
     pub async fn while_open<T>(&self, mut handler: impl Future<Output = T> + Unpin) -> Option<T> {

@@ -108,7 +108,7 @@ impl Service {
             if list.has_more {
                 break;
             }
-            let group = shown::group(name, group, &topics, |topic| self.may_see(topic));
+            let group = shown::group(name, group, &topics, false, |topic| self.may_see(topic));
             bytes += group.encoded_len();
             list.groups.push(group);
         }
@@ -123,7 +123,8 @@ impl Service {
         self.confirm().await?;
         let waits = opened.waits_for_joins().await;
         let (groups, topics) = self.monitor().groups();
-        let group = groups.get(&name).map(|group| shown::group(&name, group, &topics, |topic| self.may_see(topic)));
+        let group =
+            groups.get(&name).map(|group| shown::group(&name, group, &topics, true, |topic| self.may_see(topic)));
         let group = group.map(|group| Group { is_rebalancing: group.is_rebalancing || waits, ..group });
         Ok(DescribeGroupResponse { group: Some(group.ok_or(ApiError::UnknownGroup { name })?) })
     }

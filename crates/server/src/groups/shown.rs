@@ -5,17 +5,26 @@ use seedlog_kafka::consumer::{self, Assignment};
 use seedlog_log::{self as log, Generation, PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn group(name: &str, group: &log::Group, topics: &Topics, may_see: impl Fn(&str) -> bool) -> Group {
+/// Without `has_unused`, the result leaves out the partitions that have neither a committed offset nor a member.
+pub fn group(
+    name: &str,
+    group: &log::Group,
+    topics: &Topics,
+    has_unused: bool,
+    may_see: impl Fn(&str) -> bool,
+) -> Group {
     let generation = &*group.generation;
     let owners = owners(generation, topics);
-    let read = group.offsets.keys().chain(owners.keys()).filter_map(|id| Some(topics.partition(*id)?.topic));
-    let read = read.collect::<BTreeSet<_>>().into_iter().filter_map(|id| topics.get(id));
-    let partitions = read.flat_map(|topic| topic.partitions.iter().copied());
+    let mut partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
+    if has_unused {
+        let read: BTreeSet<_> = partitions.iter().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
+        partitions.extend(read.into_iter().filter_map(|id| topics.get(id)).flat_map(|topic| topic.partitions.iter()));
+    }
     let partition = |state: &PartitionState| GroupPartition {
         member_id: owners.get(&state.id).copied().unwrap_or_default().to_owned(),
         ..committed(Some(group), state)
     };
-    let members = generation.members.iter().map(|member| GroupMember {
+    let members = generation.present().map(|member| GroupMember {
         id: member.id.clone(),
         instance_id: member.instance_id.clone().unwrap_or_default(),
         client_id: member.client_id.clone(),
@@ -24,7 +33,7 @@ pub fn group(name: &str, group: &log::Group, topics: &Topics, may_see: impl Fn(&
     Group {
         name: name.to_owned(),
         generation: generation.number,
-        is_rebalancing: !generation.is_assigned && !generation.members.is_empty(),
+        is_rebalancing: generation.has_lost_members() || (!generation.is_assigned && !generation.members.is_empty()),
         strategy: generation.protocol.clone(),
         members: members.collect(),
         topics: by_topic(topics, partitions, may_see, partition),
@@ -34,7 +43,7 @@ pub fn group(name: &str, group: &log::Group, topics: &Topics, may_see: impl Fn(&
 /// The member id for each assigned partition.
 fn owners<'a>(generation: &'a Generation, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
     let mut owners = BTreeMap::new();
-    for member in generation.members.iter().filter(|_| generation.protocol_type == consumer::PROTOCOL_TYPE) {
+    for member in generation.present().filter(|_| generation.protocol_type == consumer::PROTOCOL_TYPE) {
         for assigned in consumer::decode::<Assignment>(&member.assignment).unwrap_or_default().topics {
             let Some(topic) = topics.find(&assigned.name).and_then(|id| topics.get(id)) else { continue };
             let ids = assigned.partitions.iter().filter_map(|number| topic.partitions.get(*number as usize));

@@ -1,4 +1,4 @@
-//! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a rebalance shows only when all members have joined.
+//! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a new member shows only when all members have joined.
 
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
@@ -58,10 +58,11 @@ async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generati
 fn described(generation: &Generation) -> DescribedGroup {
     let state = match generation.is_assigned {
         _ if generation.members.is_empty() => "Empty",
+        _ if generation.has_lost_members() => "PreparingRebalance",
         true => "Stable",
         false => "CompletingRebalance",
     };
-    let members = generation.members.iter().map(|member| DescribedMember {
+    let members = generation.present().map(|member| DescribedMember {
         member_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),

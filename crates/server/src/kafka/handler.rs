@@ -13,7 +13,6 @@ use seedlog_kafka::{Api, ErrorCode};
 use seedlog_raft::{Group, Topic};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
-use std::future::{pending, poll_fn};
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -63,12 +62,7 @@ impl Handler {
     /// Counts further memory until the request ends. Returns when the request may take it.
     pub async fn count(&mut self, bytes: usize) {
         self.charge.set(self.charge.bytes() + bytes);
-        let account = self.charge.account();
-        if account.is_closed() {
-            // The node needs the memory, and drops this future with its connection.
-            return pending().await;
-        }
-        poll_fn(|context| account.poll_turn(context)).await;
+        self.charge.account().turn().await;
     }
 
     /// Notes the failure of a part, and returns its code.

@@ -2,6 +2,7 @@
 
 use super::brokers::Brokers;
 use super::error::KafkaError;
+use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::produce::no_transactions;
 use crate::servers::shown_cluster_id;
@@ -18,15 +19,20 @@ use std::io;
 /// # Errors
 /// If the leader does not confirm the state of this node. The response has no field for that, and a client takes a
 /// missing topic for a deleted one. So the connection ends, and the client asks another node.
-pub async fn metadata(handler: &Handler, request: MetadataRequest) -> io::Result<MetadataResponse> {
-    let service = &handler.service;
+pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Result<MetadataResponse> {
+    let service = &handler.service.clone();
     let has_rights = match handler.confirm().await {
         Err(error) if error.code.is_retriable() => return Err(io::Error::other(error.cause)),
         confirmed => confirmed.is_ok(),
     };
     let (names, creates) = match request.topics.filter(|names| handler.version > 0 || !names.is_empty()) {
         Some(names) => (names, request.allow_auto_topic_creation && service.auto_create_topics()),
-        None => (service.monitor().topic_names().into_iter().filter(|name| service.may_see(name)).collect(), false),
+        None => {
+            let names: Vec<_> = service.monitor().topic_names().into_iter().filter(|it| service.may_see(it)).collect();
+            // The request has no elements that were counted for these topics.
+            handler.count(names.iter().map(|name| 2 * name.len() + ELEMENT_BYTES).sum()).await;
+            (names, false)
+        }
     };
     let (mut counts, mut seen, mut failed_creation) = (Vec::new(), BTreeSet::new(), None);
     for name in &names {

@@ -57,6 +57,10 @@ fn only_a_current_member_of_an_assigned_generation_commits() {
         (by(1, "a2"), BadGroup::Generation { given: 1, current: 2 }),
         (by(2, "b1"), BadGroup::UnknownMember),
         (by(2, "a1"), BadGroup::FencedInstance),
+        (
+            Committer::Member { generation: 2, id: String::new(), instance_id: Some("a".into()) },
+            BadGroup::UnknownMember,
+        ),
         (Committer::NonMember, BadGroup::HasMembers { members: 1 }),
     ] {
         assert_eq!(log.commit("g", committer, 0, 1), Err(refusal.into()));
@@ -81,6 +85,20 @@ fn a_group_gives_back_the_space_of_members_that_have_all_left() {
     for name in ["a", "b", "c", "d", "e"] {
         log.begin(name, 1, &["a1"], 490_000).and_then(|()| log.begin(name, 2, &[], 0)).unwrap();
     }
+}
+
+#[test]
+fn a_group_without_members_gives_back_the_space_of_deleted_offsets() {
+    let mut log = Log::new();
+    let large = Some(Committed { metadata: "m".repeat(METADATA_BYTES_MAX).into(), ..Committed::default() });
+    let mut commit = |committed: Option<Committed>| {
+        let offsets = [0, 1].map(|partition| (partition, committed.clone())).into();
+        log.change("g", GroupChange::CommitOffsets { by: Committer::NonMember, offsets }).unwrap();
+        log.0.reserved_bytes
+    };
+    let [full, empty, _] = [large.clone(), None, large].map(&mut commit);
+    log.0.keep_partitions(|_| false);
+    assert!(empty < full && log.0.reserved_bytes == empty, "{full} {empty}");
 }
 
 #[test]
