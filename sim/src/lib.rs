@@ -32,13 +32,13 @@ mod links;
 #[cfg(madsim)]
 mod machine;
 #[cfg(madsim)]
+mod messages;
+#[cfg(madsim)]
 mod mirrored;
 #[cfg(madsim)]
 pub mod run;
 #[cfg(madsim)]
 mod supervisor;
-#[cfg(madsim)]
-mod talk;
 #[cfg(madsim)]
 mod versions;
 #[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]

@@ -305,7 +305,7 @@ impl Here {
                         let records = agent.node().monitor().status().kept_records;
                         world.event(format!("node {number} is ready, with {records} records"));
                         world.restarted(*number, &agent);
-                        world.look();
+                        world.observe();
                         world.says(*number, None, self.plan.config.heartbeat_ms);
                         say(Signal::Ready);
                     }

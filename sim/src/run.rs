@@ -1,4 +1,4 @@
-//! Runs one plan: trouble (clients work while faults happen), heal (all faults end), peace, perhaps one more power
+//! Runs one plan: trouble (clients work while faults happen), heal (all faults end), a time to settle, perhaps one more power
 //! loss; then the whole log is read and checked.
 
 use crate::access;
@@ -14,7 +14,7 @@ use crate::timeline::{self, Recording, Timeline};
 use crate::trace::{Trace, concerned};
 use crate::workload::restored::RestoredCluster;
 use crate::world::{Inner, World, now_ns, partition};
-use crate::{talk, versions, workload};
+use crate::{messages, versions, workload};
 use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
@@ -88,10 +88,10 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     seedlog_runtime::sim::set_udp_duplication(f64::from(plan.network.doubled_per_mille) / 1_000.0);
     seedlog_runtime::sim::set_late_calls(f64::from(plan.network.calls_late_per_mille) / 1_000.0);
     let flipped = f64::from(plan.network.bits_flipped_per_mille) / 1_000.0;
-    seedlog_runtime::sim::set_flipped_bits(flipped, talk::flip);
+    seedlog_runtime::sim::set_flipped_bits(flipped, messages::flip);
     seedlog_runtime::sim::set_node_message_bytes_max(plan.network.message_bytes_max);
     let doubled = f64::from(plan.network.calls_doubled_per_mille) / 1_000.0;
-    seedlog_runtime::sim::set_doubled_calls(doubled, talk::copy);
+    seedlog_runtime::sim::set_doubled_calls(doubled, messages::copy);
     seedlog_runtime::sim::set_scaled_max(plan.config.producers_max);
     for Buggified { point, per_mille } in &plan.buggify {
         seedlog_runtime::sim::set_buggify(point, f64::from(*per_mille) / 1_000.0);
@@ -114,7 +114,7 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
         // Only for the first cluster.
         world.lock().trace.keep_all();
         world.lock().recording = Some(Recording::default());
-        talk::observe(&world);
+        messages::observe(&world);
     }
     if options.canary {
         world.lock().trace.event(0, format!("process {}", std::process::id()));
@@ -251,7 +251,7 @@ impl Site {
         Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
     }
 
-    /// Runs the trouble, the heal, the peace and perhaps the last power loss. Returns whether every node serves at the
+    /// Runs the trouble, the heal, a time to settle and perhaps the last power loss. Returns whether every node serves at the
     /// end.
     pub async fn come_through(&mut self) -> bool {
         let Site { plan, world, supervisor, .. } = self;
@@ -259,13 +259,13 @@ impl Site {
 
         let mut serves = !world.complained() && supervisor.heal(CONVERGE).await;
         if serves {
-            supervisor.peace(Duration::from_millis(1_500)).await;
+            supervisor.settle(Duration::from_millis(1_500)).await;
             if let Some(power_seed) = plan.last_power_seed {
                 serves = supervisor.last_power_loss(power_seed, CONVERGE).await;
             }
         }
         if serves {
-            supervisor.peace(Duration::from_millis(500)).await;
+            supervisor.settle(Duration::from_millis(500)).await;
         }
         world.lock().stopping = true;
         if !serves && !world.complained() {
@@ -323,7 +323,7 @@ impl Site {
         }
         if let (false, Some(seed)) = (world.complained(), plan.last_rot_seed) {
             // Long enough for the node to seal its last batch.
-            supervisor.peace(Duration::from_secs(1)).await;
+            supervisor.settle(Duration::from_secs(1)).await;
             match supervisor.rot(seed, CONVERGE).await {
                 (_, Rotten::Refuses) => {}
                 (rotten, Rotten::Serves) => {
@@ -463,7 +463,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
 async fn watch(world: World) {
     loop {
         madsim::time::sleep(LOOK_EVERY).await;
-        world.look();
+        world.observe();
     }
 }
 
@@ -471,7 +471,7 @@ async fn watch(world: World) {
 async fn watch_the_start(world: World) {
     loop {
         madsim::time::sleep(LOOK_EVERY).await;
-        world.look_at_the_start();
+        world.observe_start();
     }
 }
 

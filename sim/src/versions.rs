@@ -6,8 +6,8 @@
 
 use crate::event::Subject;
 use crate::levels;
+use crate::messages::subject;
 use crate::released::{Released, known};
-use crate::talk::subject;
 use crate::world::World;
 use prost::Message;
 use prost_reflect::MessageDescriptor;

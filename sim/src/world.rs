@@ -1,7 +1,7 @@
 //! The state that all tasks of one run share.
 
+use crate::checks::availability::Availability;
 use crate::checks::groups::Groups;
-use crate::checks::peace::Peace;
 use crate::checks::raft::Raft;
 use crate::checks::readiness::Readiness;
 use crate::checks::served::Served;
@@ -57,7 +57,7 @@ pub struct Inner {
     /// Which nodes and links are undisturbed.
     pub health: Health,
     pub groups: Groups,
-    peace: Peace,
+    availability: Availability,
     served: Served,
     raft: Raft,
     steps: Steps,
@@ -188,7 +188,7 @@ impl World {
             forgets_producers: plan.config.producers_max < 1_000,
             health: Health::default(),
             groups: Groups::default(),
-            peace: Peace::default(),
+            availability: Availability::default(),
             served: Served::default(),
             raft: Raft::default(),
             steps: Steps::default(),
@@ -350,7 +350,7 @@ impl World {
     }
 
     /// Counts the relocations since the last look.
-    fn look_at_relocations(&self) {
+    fn observe_relocations(&self) {
         let Some((_, agent)) = self.leader() else { return };
         let (monitor, mut inner) = (agent.node().monitor(), self.lock());
         let (bytes, _) = monitor.relocated();
@@ -367,8 +367,8 @@ impl World {
     }
 
     /// Notes where each partition starts now.
-    pub fn look_at_the_start(&self) {
-        self.look_at_relocations();
+    pub fn observe_start(&self) {
+        self.observe_relocations();
         let Inner { agents, history, .. } = &mut *self.lock();
         for place in history.living() {
             let first = agents.values().map(|agent| range(agent, place).0).max();
@@ -379,7 +379,7 @@ impl World {
     /// Where the log starts now, according to the node that has trimmed the most.
     #[cfg(madsim)]
     pub fn starts_at(&self, place: Place) -> u64 {
-        self.look_at_the_start();
+        self.observe_start();
         let histories = &self.lock().history;
         // The deletion may have come before a look at the last trim.
         if !histories.is_living(place) {
@@ -396,25 +396,26 @@ impl World {
 
     /// Observes all running nodes and runs the checks on them.
     #[cfg(madsim)]
-    pub fn look(&self) {
-        self.look_at_the_start();
-        self.look_at_groups();
+    pub fn observe(&self) {
+        self.observe_start();
+        self.observe_groups();
         let numbered: BTreeMap<u32, _> =
             self.agents().iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let nodes: Vec<_> = numbered.values().cloned().collect();
-        let stepped = self.look_at_steps(&numbered);
+        let stepped = self.observe_steps(&numbered);
         let mut inner = self.lock();
         let size = inner.nodes as usize;
         if let Some(recording) = &mut inner.recording {
             recording.hold("raft", now_ns(), terms(&numbered));
         }
         let in_flight_bytes_max = inner.in_flight_bytes_max;
-        let Inner { raft, peace, served, readiness, stalled_disk, health, floors, looked, history, .. } = &mut *inner;
+        let Inner { raft, availability, served, readiness, stalled_disk, health, floors, looked, history, .. } =
+            &mut *inner;
         let knows_all = |node: &Observation| node.voters.len() == 1 && node.voters[0].len() == size;
         let knowing = numbered.iter().filter(|(_, node)| knows_all(node)).map(|(number, _)| *number).collect();
         readiness.see(now_ns(), health, &knowing, &numbered.keys().copied().collect(), size);
-        let at_peace = if size > 1 { peace.see(now_ns(), health, &numbered, size) } else { Ok(()) };
-        let all_served = served.see(now_ns(), health, peace.settled());
+        let available = if size > 1 { availability.see(now_ns(), health, &numbered, size) } else { Ok(()) };
+        let all_served = served.see(now_ns(), health, availability.settled());
         let bounded = stalled_disk.see(now_ns(), health, &numbered, size, in_flight_bytes_max);
         let left = stalled_disk.take_left();
         let term = raft.term();
@@ -441,13 +442,13 @@ impl World {
             Some(bytes) => Err(format!("a message of {bytes} bytes was too large")),
             None => Ok(()),
         };
-        for what in [at_peace, all_served, bounded, fits].into_iter().filter_map(Result::err) {
+        for what in [available, all_served, bounded, fits].into_iter().filter_map(Result::err) {
             self.complain("liveness", what);
         }
     }
 
     /// Checks the generations that the running nodes have applied.
-    pub fn look_at_groups(&self) {
+    pub fn observe_groups(&self) {
         for (_, agent) in self.agents() {
             let (applied, _) = agent.node().monitor().groups();
             let seen = applied.iter().try_for_each(|(name, group)| self.lock().groups.see(name, &group.generation));
@@ -463,7 +464,7 @@ impl World {
     }
 
     /// Checks what the running nodes did since the last look. `seen` are their states now.
-    fn look_at_steps(&self, seen: &BTreeMap<u32, Observation>) -> Result<(), String> {
+    fn observe_steps(&self, seen: &BTreeMap<u32, Observation>) -> Result<(), String> {
         let agents = self.agents();
         let mut inner = self.lock();
         agents.iter().filter_map(|(number, agent)| Some((agent, seen.get(number)?))).try_for_each(|(agent, seen)| {
@@ -505,7 +506,7 @@ impl World {
     /// Must be called before the node is killed.
     #[cfg(madsim)]
     pub fn crashing(&self, number: u32) {
-        self.look();
+        self.observe();
         let places: Vec<Place> = self.lock().history.partitions.keys().copied().collect();
         let applied = places.into_iter().map(|place| (place, self.applied_end(place))).collect();
         let mut inner = self.lock();

@@ -83,7 +83,7 @@ impl fmt::Display for Change {
 
 /// Runs until the node stops. Decides again when gossip or Raft report a change, when a learner makes progress, and
 /// when a grace period ends.
-pub async fn follow(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Duration) {
+pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Duration) {
     let mut changes = node.membership().changes();
     let mut progress = node.membership().changes();
     let mut reports = Reports::default();

@@ -222,22 +222,22 @@ impl Config {
         if !named || self.node_name.chars().any(char::is_control) {
             return Err(BadConfig::NodeName { given: self.node_name.clone(), max: NODE_NAME_MAX });
         }
-        let within = |name, value, min, max| {
+        let check_range = |name, value, min, max| {
             if (min..=max).contains(&value) { Ok(()) } else { Err(BadConfig::Number { name, value, min, max }) }
         };
         // The index has 32 bits for a position in a segment.
-        within("segment_bytes_max", self.log.segment_bytes_max, 4 << 10, 4 << 30)?;
-        within("index_rows_max", self.log.index_rows_max.into(), 1, 1 << 24)?;
-        within("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
+        check_range("segment_bytes_max", self.log.segment_bytes_max, 4 << 10, 4 << 30)?;
+        check_range("index_rows_max", self.log.index_rows_max.into(), 1, 1 << 24)?;
+        check_range("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
         let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
-        within("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
-        within("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::PARTITIONS_MAX as u64)?;
-        within("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
+        check_range("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
+        check_range("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::PARTITIONS_MAX as u64)?;
+        check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
         self.limits.check()?;
         // The largest possible call must fit.
         let (least, in_flight) =
             (self.limits.batch_bytes_max as u64 + BATCH_OVERHEAD_BYTES, self.in_flight_bytes_max as u64);
-        within("in_flight_bytes_max", in_flight, least, 1 << 30)?;
+        check_range("in_flight_bytes_max", in_flight, least, 1 << 30)?;
         let index = u64::from(self.log.index_rows_max) * INDEX_ROW_BYTES;
         let prewritten = self.log.prewrite_bytes;
         if self.reserve_bytes < in_flight + index + prewritten {

@@ -21,7 +21,7 @@ pub enum BadKeyFile {
 ///
 /// # Errors
 /// If the file cannot be read, or a line is no key.
-pub async fn follow_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
+pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
     let (mut file, read) = FollowedFiles::open(disk, vec![path.clone()]).await?;
     let (sender, keys) = watch::channel(parse(&path, &read)?);
     drop(seedlog_runtime::spawn(async move {

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 
 /// Tells Raft the addresses of its peers as gossip reports them, and the gRPC port from which addresses they call. Ends
 /// with the gossip.
-pub async fn follow_addresses(addresses: Addresses, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
+pub async fn update_addresses(addresses: Addresses, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
     loop {
         let members = seen.borrow_and_update().clone();
         let ours = || members.others.values().filter(|known| known.member.cluster_id == cluster_id);
@@ -28,7 +28,7 @@ pub async fn follow_addresses(addresses: Addresses, cluster_id: u128, mut seen: 
 }
 
 /// Stops the node if another process uses a copy of its data directory.
-pub async fn follow_copies(node: Node, mut seen: watch::Receiver<Arc<Members>>) {
+pub async fn watch_for_copies(node: Node, mut seen: watch::Receiver<Arc<Members>>) {
     let copy = seen.wait_for(|members| members.copy.is_some()).await.map(|members| members.copy);
     if let Ok(Some(gossip_addr)) = copy {
         node.fail(StartError::Copied { gossip_addr });
@@ -77,7 +77,7 @@ pub async fn tell_level(node: Node, gossip: Gossip) {
 
 /// Stops a node that wants to join and is too old or too new for the cluster. A member learns this from its leader, and
 /// not from gossip.
-pub async fn follow_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
+pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
         let levels = {
             let members = seen.borrow_and_update();

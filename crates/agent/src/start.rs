@@ -5,11 +5,11 @@ use crate::autopilot;
 use crate::config::{BATCH_OVERHEAD_BYTES, Config};
 use crate::error::StartError;
 use crate::formation::{self, Formation};
-use crate::heard::heard;
+use crate::gossip_view::gossip_view;
 use crate::ids::{new_cluster_id, new_node_id};
 use crate::listeners::{Bound, Listeners};
 use crate::membership::{
-    follow_addresses, follow_cluster_level, follow_copies, note_member, stop_if_name_taken, tell_level,
+    note_member, stop_if_name_taken, tell_level, update_addresses, watch_cluster_level, watch_for_copies,
 };
 use crate::names;
 use seedlog_gossip::{Gossip, Member};
@@ -18,7 +18,7 @@ use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, select, watch};
-use seedlog_server::{Endpoints, Heard, Service, Stopping};
+use seedlog_server::{Endpoints, GossipView, Service, Stopping};
 use std::convert::Infallible;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -133,12 +133,12 @@ async fn start_node(
         ..StartContext::default()
     };
     if let Some(gossip) = &gossip {
-        let following = follow_addresses(context.addresses.clone(), identity.cluster_id, gossip.members());
+        let following = update_addresses(context.addresses.clone(), identity.cluster_id, gossip.members());
         drop(seedlog_runtime::spawn(following));
     }
     let repairing = context.repairing.subscribe();
     let node = select! {
-        node = Node::start_within(disk, data_dir.group_dir(), node_config, context) => node?,
+        node = Node::start_in_context(disk, data_dir.group_dir(), node_config, context) => node?,
         never = show_repair(&endpoints, repairing) => match never {},
     };
     // The first start was interrupted after it had created the log and before it had begun the cluster.
@@ -151,18 +151,18 @@ async fn start_node(
     drop(seedlog_runtime::spawn(note_member(node.clone(), data_dir.clone(), gossip.clone())));
     if let Some(gossip) = &gossip {
         let (seen, grace) = (gossip.members(), config.dead_server_grace);
-        drop(seedlog_runtime::spawn(autopilot::follow(node.clone(), seen, grace)));
-        drop(seedlog_runtime::spawn(follow_copies(node.clone(), gossip.members())));
+        drop(seedlog_runtime::spawn(autopilot::run(node.clone(), seen, grace)));
+        drop(seedlog_runtime::spawn(watch_for_copies(node.clone(), gossip.members())));
         drop(seedlog_runtime::spawn(stop_if_name_taken(node.clone(), gossip.members())));
         drop(seedlog_runtime::spawn(tell_level(node.clone(), gossip.clone())));
-        drop(seedlog_runtime::spawn(follow_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
+        drop(seedlog_runtime::spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
     }
     let heard: seedlog_server::Gossip = match &gossip {
         Some(gossip) => {
             let (members, count) = (gossip.members(), gossip.counter());
-            Box::new(move || heard(&members.borrow(), count()))
+            Box::new(move || gossip_view(&members.borrow(), count()))
         }
-        None => Box::new(Heard::default),
+        None => Box::new(GossipView::default),
     };
     let (limits, acl, advertised) = (config.limits.clone(), config.acl.clone(), advertised.to_owned());
     let service = Service::new(node.clone(), identity.cluster_id, advertised, limits, stopping, heard, acl)

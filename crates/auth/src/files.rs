@@ -35,7 +35,7 @@ impl Acl {
         let [model, policy] = texts(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
         let acl = acl.map_err(|error| files.bad(error))?;
-        drop(seedlog_runtime::spawn(follow(acl.downgrade(), files, followed)));
+        drop(seedlog_runtime::spawn(reload(acl.downgrade(), files, followed)));
         Ok(acl)
     }
 }
@@ -47,7 +47,7 @@ impl Files {
     }
 }
 
-async fn follow(acl: WeakAcl, files: Files, mut followed: FollowedFiles) {
+async fn reload(acl: WeakAcl, files: Files, mut followed: FollowedFiles) {
     loop {
         let read = followed.changed().await;
         let Some(acl) = acl.upgrade() else { return };

@@ -64,7 +64,7 @@ impl NewChunk {
     /// # Errors
     /// As [`follow`].
     pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, String> {
-        let outcome = follow(&mut self.after, &entry)?;
+        let outcome = apply_next(&mut self.after, &entry)?;
         // An entry that the server had in memory comes with the time of its leader's clock.
         entry.time_ms = self.after.state.time_ms;
         put_frame(&mut self.bytes, &entry);
@@ -87,7 +87,7 @@ fn file_name(first_index: u64, bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// If the entry does not follow the last one, does not decode, or belongs to a later version.
-fn follow(fold: &mut Checkpoint, entry: &Entry) -> Result<Outcome, String> {
+fn apply_next(fold: &mut Checkpoint, entry: &Entry) -> Result<Outcome, String> {
     let id = entry.id;
     if id.index != fold.next_index() || fold.last.is_some_and(|last| last.term > id.term) {
         let last = fold.last.map_or_else(|| "the start of the log".to_owned(), |last| format!("entry {last}"));
@@ -142,7 +142,7 @@ impl ChunkInfo {
         let before = decode_checkpoint(bytes.get(..length).ok_or_else(other)?)?;
         let entries = take_frames(bytes.slice(length..))?;
         let mut after = before.clone();
-        entries.iter().try_for_each(|entry| follow(&mut after, entry).map(drop))?;
+        entries.iter().try_for_each(|entry| apply_next(&mut after, entry).map(drop))?;
         if (Position::from(&before), Position::from(&after)) != (self.before, self.after) {
             return Err("the manifest describes other entries".to_owned());
         }

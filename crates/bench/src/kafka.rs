@@ -43,7 +43,7 @@ pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
     std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
     let bench = std::env::current_exe().map_err(io("the path of this program"))?;
     let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: None };
-    let mut machine = Machine::look(&args.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.dir, &programs)?;
     let (mut rounds, mut batches) = (Vec::new(), Vec::new());
     for number in 0..args.rounds {
         eprintln!("round {} of {}", number + 1, args.rounds);
@@ -51,7 +51,7 @@ pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
         rounds.push(round);
         batches.push(records_in_a_batch);
     }
-    machine.look_again();
+    machine.inspect_again();
 
     let mut aims = aims(&rounds);
     for (at, writer) in ["the Rust library", "librdkafka"].into_iter().enumerate() {

@@ -23,7 +23,7 @@ pub struct Machine {
 impl Machine {
     /// # Errors
     /// If `dir` is on a file system where a sync does nothing.
-    pub fn look(dir: &Path, programs: &Programs) -> Result<Machine, BenchError> {
+    pub fn inspect(dir: &Path, programs: &Programs) -> Result<Machine, BenchError> {
         let file_system = said(Command::new("df").arg("--output=fstype").arg(dir));
         let file_system = file_system.lines().last().unwrap_or("unknown").to_owned();
         if matches!(file_system.as_str(), "tmpfs" | "ramfs") {
@@ -51,7 +51,7 @@ impl Machine {
         format!("{cpu}, {cpus} processors; {file_system}; load {before} before, {after} after; seedlog {seedlog}")
     }
 
-    pub fn look_again(&mut self) {
+    pub fn inspect_again(&mut self) {
         self.load[1] = load();
     }
 }

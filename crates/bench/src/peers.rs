@@ -38,10 +38,10 @@ pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
     std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
     let bench = std::env::current_exe().map_err(io("the path of this program"))?;
     let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: in_path("redis-server") };
-    let mut machine = Machine::look(&args.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.dir, &programs)?;
     let scratch = tempfile::Builder::new().prefix("seedlog-peers-").tempdir_in(&args.dir);
     let scratch = scratch.map_err(io(format!("a directory in {}", args.dir.display())))?;
-    let found = Found::look(scratch.path())?;
+    let found = Found::inspect(scratch.path())?;
 
     let mut rounds: Vec<Round> = Vec::new();
     let mut left_out = Vec::new();
@@ -53,7 +53,7 @@ pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
         }
         rounds.push(round);
     }
-    machine.look_again();
+    machine.inspect_again();
 
     let aims = aims::of_rounds(&rounds);
     let text = page::page(&machine, &found, args, &rounds, &aims, &left_out);

@@ -51,7 +51,7 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
     std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
     let bench = std::env::current_exe().map_err(io("the path of this program"))?;
     let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: machine::in_path("redis-server") };
-    let mut machine = Machine::look(&args.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.dir, &programs)?;
     let scratch = tempfile::Builder::new().prefix("seedlog-bench-").tempdir_in(&args.dir);
     let scratch = scratch.map_err(io(format!("a directory in {}", args.dir.display())))?;
 
@@ -63,7 +63,7 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
         }
     }
     let large = if args.large { Some(large::run(args, &programs, &scratch)?) } else { None };
-    machine.look_again();
+    machine.inspect_again();
 
     let mut aims = aims::of_rounds(&rounds);
     aims.extend(large.iter().flat_map(large::Large::aims));

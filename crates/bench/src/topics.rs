@@ -22,7 +22,7 @@ pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
     std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
     let bench = std::env::current_exe().map_err(io("the path of this program"))?;
     let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: None };
-    let mut machine = Machine::look(&args.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.dir, &programs)?;
     let mut rounds = Rounds { args, programs, aims: Vec::new() };
     for number in 1..=args.rounds {
         eprintln!("round {number} of {}", args.rounds);
@@ -31,7 +31,7 @@ pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
         rounds.idle_topics()?;
         rounds.waiting_tails()?;
     }
-    machine.look_again();
+    machine.inspect_again();
     let (machine, table) = (machine.summary(), table::aims(&rounds.aims));
     let text = format!("{machine}.\n{} rounds; medians, in brackets least and most.\n\n{table}", args.rounds);
     print!("{text}");

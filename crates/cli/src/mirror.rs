@@ -7,7 +7,7 @@ use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use seedlog_client::mirror::{self, MirrorError, MirrorOptions, News, PartitionStanding, Progress, Standing};
+use seedlog_client::mirror::{self, MirrorError, MirrorOptions, MirrorStatus, News, PartitionStatus, Progress};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
@@ -93,11 +93,11 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     };
     let mirror = mirror::Mirror::new(source, destination, options);
     if args.status {
-        let standing = mirror.standing().await.map_err(failed)?;
-        return output::result(format, &standing_json(&standing), &standing_text(&standing));
+        let status = mirror.status().await.map_err(failed)?;
+        return output::result(format, &status_json(&status), &status_text(&status));
     }
     if args.skip_trimmed && !args.yes {
-        crate::topic::confirm(&deleted_by_skipping(&mirror.standing().await.map_err(failed)?))?;
+        crate::topic::confirm(&deleted_by_skipping(&mirror.status().await.map_err(failed)?))?;
     }
     let mut signals = Signals::install()?;
     let shown = Shown::new();
@@ -107,7 +107,7 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
             false => Ok(()),
         },
         ended = mirror.run(log()) => ended.map_err(failed),
-        never = shown.follow(&mirror) => never,
+        never = shown.refresh(&mirror) => never,
     };
     shown.bar.finish_and_clear();
     let progress = mirror.progress();
@@ -116,8 +116,8 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     summary
 }
 
-fn deleted_by_skipping(standing: &Standing) -> String {
-    let behind = standing.partitions.iter().filter(|partition| partition.trimmed().is_some());
+fn deleted_by_skipping(status: &MirrorStatus) -> String {
+    let behind = status.partitions.iter().filter(|partition| partition.trimmed().is_some());
     let records = counted(behind.map(|it| it.destination.end - it.destination.start).sum(), "record");
     format!("{records} of the destination now, and all records of each partition that falls behind a trim later")
 }
@@ -146,9 +146,9 @@ fn log() -> impl FnMut(News) + Send {
     let mut last: Option<(MirrorError, Instant)> = None;
     let mut is_announced = false;
     move |news| match news {
-        News::Began(standing) => {
-            let Standing { source_id, destination_id, partitions } = &standing;
-            let (partitions, lag) = (counted(partitions.len() as u64, "partition"), standing.lag());
+        News::Began(status) => {
+            let MirrorStatus { source_id, destination_id, partitions } = &status;
+            let (partitions, lag) = (counted(partitions.len() as u64, "partition"), status.lag());
             if !std::mem::replace(&mut is_announced, true) {
                 tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
             }
@@ -189,7 +189,7 @@ impl Shown {
     }
 
     /// Shows the progress until the future is dropped.
-    async fn follow<T>(&self, mirror: &mirror::Mirror) -> T {
+    async fn refresh<T>(&self, mirror: &mirror::Mirror) -> T {
         let mut logged = clock::now();
         loop {
             clock::sleep(DRAWN_EVERY).await;
@@ -214,8 +214,8 @@ fn progress_json(progress: &Progress) -> Value {
     json!({ "lag": progress.lag, "copied": progress.copied })
 }
 
-fn standing_json(standing: &Standing) -> Value {
-    let partition = |it: &PartitionStanding| {
+fn status_json(status: &MirrorStatus) -> Value {
+    let partition = |it: &PartitionStatus| {
         json!({
             "topic": it.topic,
             "partition": it.partition,
@@ -227,22 +227,22 @@ fn standing_json(standing: &Standing) -> Value {
         })
     };
     json!({
-        "source_id": standing.source_id,
-        "destination_id": standing.destination_id,
-        "lag": standing.lag(),
-        "partitions": standing.partitions.iter().map(partition).collect::<Vec<_>>(),
+        "source_id": status.source_id,
+        "destination_id": status.destination_id,
+        "lag": status.lag(),
+        "partitions": status.partitions.iter().map(partition).collect::<Vec<_>>(),
     })
 }
 
 /// Names only the partitions whose copy is not complete.
-fn standing_text(standing: &Standing) -> String {
+fn status_text(status: &MirrorStatus) -> String {
     let mut rows = vec![
-        ("source", standing.source_id.clone()),
-        ("destination", standing.destination_id.clone()),
-        ("partitions", standing.partitions.len().to_string()),
-        ("lag", counted(standing.lag(), "record")),
+        ("source", status.source_id.clone()),
+        ("destination", status.destination_id.clone()),
+        ("partitions", status.partitions.len().to_string()),
+        ("lag", counted(status.lag(), "record")),
     ];
-    for it in standing.partitions.iter().filter(|it| it.destination.end < it.source.end) {
+    for it in status.partitions.iter().filter(|it| it.destination.end < it.source.end) {
         let name = format!("{}, partition {}", it.topic, it.partition);
         rows.push(("behind", format!("{name}: at offset {} of {}", it.destination.end, it.source.end)));
         rows.extend(it.trimmed().map(|trimmed| ("trimmed", format!("{name}: {trimmed:?}, before they were copied"))));
@@ -263,9 +263,9 @@ mod tests {
 
     #[test]
     fn the_standing_names_the_trimmed_offsets() {
-        let partitions = vec![PartitionStanding { topic: "t".into(), partition: 1, source: 5..9, destination: 0..2 }];
-        let standing = Standing { source_id: "a".into(), destination_id: "b".into(), partitions };
-        assert!(standing_text(&standing).contains("t, partition 1: 2..5"), "{}", standing_text(&standing));
-        assert_eq!(standing_json(&standing)["lag"], 4);
+        let partitions = vec![PartitionStatus { topic: "t".into(), partition: 1, source: 5..9, destination: 0..2 }];
+        let status = MirrorStatus { source_id: "a".into(), destination_id: "b".into(), partitions };
+        assert!(status_text(&status).contains("t, partition 1: 2..5"), "{}", status_text(&status));
+        assert_eq!(status_json(&status)["lag"], 4);
     }
 }

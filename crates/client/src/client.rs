@@ -159,7 +159,7 @@ impl Client {
 
     /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
     /// belong to it: more would only hide the others.
-    pub fn within(self, span: Option<Context>) -> Client {
+    pub fn in_span(self, span: Option<Context>) -> Client {
         Client { trace: span, ..self }
     }
 
@@ -250,7 +250,7 @@ impl Client {
         let request = deliverable(self.target.produce(conditions.request(&records, self.options.compression)?))?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
-        let answer = within(deadline, self.hinted(log.produce(self.timed(request, deadline)))).await?;
+        let answer = with_timeout(deadline, self.hinted(log.produce(self.timed(request, deadline)))).await?;
         produced(wire(answer)?)
     }
 
@@ -261,7 +261,8 @@ impl Client {
     pub async fn register_producer(&self) -> Result<u64, Error> {
         let (mut log, deadline) = (self.log.clone(), self.options.response_timeout);
         let answer =
-            within(deadline, log.register_producer(self.timed(wire(RegisterProducerRequest {})?, deadline))).await?;
+            with_timeout(deadline, log.register_producer(self.timed(wire(RegisterProducerRequest {})?, deadline)))
+                .await?;
         Ok(wire(answer)?.producer_id)
     }
 
@@ -270,7 +271,7 @@ impl Client {
         let request = wire(self.target.consume(Start::Offset(offset).request()))?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
-        let answer = within(deadline, log.consume(self.timed(request, deadline))).await?;
+        let answer = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
         wire(answer)?.record.ok_or(Error::BadAnswer { what: "no record in the answer to a consume" })
     }
 
@@ -297,7 +298,7 @@ impl Client {
         })?;
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout + fetch.wait;
-        let answer = within(deadline, log.consume(self.timed(request, deadline))).await?;
+        let answer = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
         Ok(wire(answer)?)
     }
 
@@ -310,7 +311,7 @@ impl Client {
         })?;
         let mut log = self.log.clone();
         // The server gets no deadline, because it would apply the deadline to the whole stream.
-        let answers = within(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
+        let answers = with_timeout(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
         Ok(Tail::new(answers))
     }
 
@@ -321,7 +322,8 @@ impl Client {
         let (sender, requests, results) =
             produce_stream::requests(&self.options, self.target.clone(), self.trace.clone());
         let answers =
-            within(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await?;
+            with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests))))
+                .await?;
         Ok((sender, results.answered_by(answers)))
     }
 
@@ -341,7 +343,7 @@ impl Client {
             let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
             Err(seedlog_api::ApiError::PermissionDenied { what }.into())
         };
-        Ok(wire(within(deadline, answer).await?)?)
+        Ok(wire(with_timeout(deadline, answer).await?)?)
     }
 }
 
@@ -379,12 +381,15 @@ impl Client {
         F: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = self.options.response_timeout;
-        let answer = within(deadline, call(self.timed(wire(request)?, deadline))).await?;
+        let answer = with_timeout(deadline, call(self.timed(wire(request)?, deadline))).await?;
         Ok(wire(answer)?)
     }
 }
 
-async fn within<A>(deadline: Duration, call: impl Future<Output = Result<Response<A>, Status>>) -> Result<A, Error> {
+async fn with_timeout<A>(
+    deadline: Duration,
+    call: impl Future<Output = Result<Response<A>, Status>>,
+) -> Result<A, Error> {
     let answer = clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
     Ok(answer?.into_inner())
 }

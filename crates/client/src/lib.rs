@@ -27,7 +27,7 @@
 //! A new client addresses the topic `default`. [`Cluster::topic`] and [`Cluster::partition`] address others.
 //! [`Cluster::consumer`] shares the partitions of a topic with other programs, and goes on where it stopped.
 //!
-//! An application with its own traces gives a client the context of its current span: see [`Cluster::within`].
+//! An application with its own traces gives a client the context of its current span: see [`Cluster::in_span`].
 //!
 //! Complete programs are in `examples/`: `produce` (exactly once), `pour` (many records at a time), `tail`, `worker` (a
 //! member of a consumer group), `copy` (one partition into another) and `lock` (compare-and-append).

@@ -134,7 +134,7 @@ impl ProduceSender {
     }
 
     /// The next request belongs to `span`.
-    pub(crate) fn next_within(&mut self, span: Context) {
+    pub(crate) fn set_next_span(&mut self, span: Context) {
         self.trace = Some((span, 1));
     }
 }

@@ -21,7 +21,7 @@ pub struct Answered {
 
 impl Task {
     /// Asks at all other addresses at which gossip knows this node.
-    pub(crate) fn look_for_copies(&mut self) {
+    pub(crate) fn detect_copies(&mut self) {
         let me = self.members.me.clone();
         let known = self.foca.iter_membership_state().map(|seen| &seen.id().member);
         let elsewhere = known.filter(|member| member.node_id == me.node_id && member.gossip_addr != me.gossip_addr);

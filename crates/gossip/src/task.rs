@@ -280,7 +280,7 @@ impl Task {
         self.counting.renewed.up();
         tracing::info!(incarnation, "another node knows a newer incarnation of this node; taking a higher one");
         self.become_identity(self.foca.identity().above(incarnation));
-        self.look_for_copies();
+        self.detect_copies();
     }
 
     fn become_identity(&mut self, identity: Identity) {
@@ -322,7 +322,7 @@ impl Task {
             if let Err(error) = self.foca.apply_many(std::iter::empty(), false, &mut self.outbox) {
                 tracing::warn!(%error, "gossip could not connect its new identity");
             }
-            self.look_around();
+            self.update_members();
         }
     }
 
@@ -335,7 +335,7 @@ impl Task {
         self.suspects = suspects;
     }
 
-    fn look_around(&mut self) {
+    fn update_members(&mut self) {
         let (now, alone) = (clock::now(), self.members.is_alone());
         let before = self.members.others.clone();
         let seen = self.foca.iter_membership_state();

@@ -12,7 +12,7 @@
 //! - `start.rs` starts a node, and `stop.rs` records why it stopped.
 //! - `process.rs` holds what exists once in a process, and `node.rs` the parts of the Raft group.
 //! - `found.rs` founds a new cluster on the log of an old one.
-//! - `standing.rs` reads a stopped node's place in its cluster.
+//! - `stopped_node.rs` reads a stopped node's place in its cluster.
 //! - `storage/`: the log as openraft sees it, the writer, the vote, the disk space.
 //! - `peer/`: calls to other nodes and their answers.
 //! - `membership/`: adds, removes and replaces members, transfers the leadership, and raises the feature level.
@@ -54,10 +54,10 @@ mod repair;
 mod retention;
 mod rt;
 mod settings;
-mod standing;
 mod start;
 mod status;
 mod stop;
+mod stopped_node;
 mod storage;
 mod topics;
 mod trim;
@@ -88,9 +88,9 @@ pub use repair::queue::LiveRepairs;
 pub use repair::scrub::Scrubbing;
 pub use repair::startup::{Repairing, StartContext};
 pub use settings::{HEARTBEAT_MS, NodeConfig};
-pub use standing::Standing;
 pub use status::{Member, Role, Status, broker_id};
 pub use stop::StopReason;
+pub use stopped_node::StoppedNode;
 pub use storage::sync_latency::SyncLatency;
 pub use topics::{Topic, Topics};
 pub use types::Peer;

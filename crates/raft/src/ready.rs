@@ -7,7 +7,7 @@
 use crate::error::NotReady;
 use crate::monitor::Monitor;
 use crate::node::Node;
-use crate::peer::contact::{FromLeader, Told};
+use crate::peer::contact::{FromLeader, LeaderHints};
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
@@ -279,10 +279,10 @@ fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) 
 }
 
 /// Keeps up to date what [`Monitor::why_not_ready`] needs. Runs until the node stops.
-pub async fn follow(node: Node) {
+pub async fn run(node: Node) {
     let following = async {
         loop {
-            let has_asked = look(&node).await;
+            let has_asked = update(&node).await;
             let is_out = node.monitor().why_not_ready().is_some_and(|why| why.is_lasting())
                 && !node.known_addresses().is_empty();
             node.group.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
@@ -297,7 +297,7 @@ pub async fn follow(node: Node) {
 }
 
 /// Returns whether the node has asked the other nodes, because it hears no leader.
-async fn look(node: &Node) -> bool {
+async fn update(node: &Node) -> bool {
     let (contact, own) = (node.peers().contact(), &node.group.own_membership);
     if node.membership().is_committed_member() {
         own.was_member.store(true, Ordering::Relaxed);
@@ -307,13 +307,13 @@ async fn look(node: &Node) -> bool {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
-        contact.tell(match leads {
-            true => Told {
+        contact.set_hints(match leads {
+            true => LeaderHints {
                 missing: node.monitor().missing_voters(&seen),
                 majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
                 use_reserve,
             },
-            false => Told::default(),
+            false => LeaderHints::default(),
         });
         // A leader sends requests only to members.
         if leads || contact.leader(node.config().patience()).is_some() {

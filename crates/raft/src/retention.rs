@@ -23,7 +23,7 @@ struct Uncounted {
 }
 
 /// Applies the retention limits until the node stops.
-pub async fn follow(node: Node) {
+pub async fn run(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
     let (mut checked, mut freed) = (BTreeMap::new(), node.freed().subscribe());

@@ -51,7 +51,7 @@ impl Node {
     /// If the log cannot be opened, or is damaged and no peer can help. The error names the file, and the log is
     /// unchanged.
     pub async fn start(disk: Arc<dyn Disk>, group_dir: PathBuf, config: NodeConfig) -> Result<Node, StartError> {
-        Node::start_within(disk, group_dir, config, StartContext::default()).await
+        Node::start_in_context(disk, group_dir, config, StartContext::default()).await
     }
 
     /// As [`Node::start`], but repairs a damaged log first, with entries from the peers in `context`. The repair waits
@@ -59,7 +59,7 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::start`].
-    pub async fn start_within(
+    pub async fn start_in_context(
         disk: Arc<dyn Disk>,
         group_dir: PathBuf,
         config: NodeConfig,
@@ -170,21 +170,21 @@ impl Node {
         spawn_tasks(&node);
         spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         if node.config().tracer.is_on() {
-            drop(spawn(journal::follow(node.clone(), calls)));
+            drop(spawn(journal::run(node.clone(), calls)));
         }
         Ok(node)
     }
 }
 
 fn spawn_tasks(node: &Node) {
-    drop(spawn(retention::follow(node.clone())));
+    drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
-    drop(spawn(handover::follow_disk_space(node.clone())));
-    drop(spawn(handover::follow_damage(node.clone())));
-    drop(spawn(handover::follow_stalled_disk(node.clone())));
-    drop(spawn(scrub::follow(node.clone())));
-    drop(spawn(tail_recovery::follow(node.clone())));
-    drop(spawn(ready::follow(node.clone())));
+    drop(spawn(handover::on_full_disk(node.clone())));
+    drop(spawn(handover::on_damage(node.clone())));
+    drop(spawn(handover::on_stalled_disk(node.clone())));
+    drop(spawn(scrub::run(node.clone())));
+    drop(spawn(tail_recovery::run(node.clone())));
+    drop(spawn(ready::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, node.disk_space().clone().probe());
 }
 
@@ -286,7 +286,7 @@ fn spawn_until_stopped(stop: &Stop, task: impl Future<Output = ()> + Send + 'sta
 
 fn raft_config(config: &NodeConfig) -> Result<openraft::Config, StartError> {
     let mut raft_config = config.openraft().map_err(StartError::Config)?;
-    // `start_within` allows elections as soon as it knows whether the log has lost its end.
+    // `start_in_context` allows elections as soon as it knows whether the log has lost its end.
     raft_config.enable_elect = false;
     Ok(raft_config)
 }

@@ -95,9 +95,9 @@ impl Endpoints {
             crate::add_log(add(self.guarded()), service.clone()).with_kafka(crate::kafka::server(service.clone()));
         let Endpoints { stopping, stage, services, healthy, .. } = self;
         services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
-        crate::follow_health(service.monitor().clone(), stopping, healthy);
+        crate::spawn_health(service.monitor().clone(), stopping, healthy);
         #[cfg(feature = "http")]
-        drop(seedlog_runtime::spawn(crate::http::follow_activity(service.clone())));
+        drop(seedlog_runtime::spawn(crate::http::sample_activity(service.clone())));
         stage.send(Stage::Serving(service));
     }
 

@@ -74,7 +74,7 @@ impl Grpc {
     fn begin<M>(&self, method: Method, request: &Request<M>) -> (Service, Call) {
         let service = self.called_by(request);
         let call = Call::begin(&service, method, |name| request.metadata().get(name)?.to_str().ok());
-        (service.within(&call), call)
+        (service.in_call(&call), call)
     }
 
     /// Answers a call that has one request and one answer. `waits`: the request asks the node to wait.

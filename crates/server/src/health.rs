@@ -23,7 +23,7 @@ pub fn add_health(services: Services, service: Option<&Service>, serving: watch:
 }
 
 /// Reports whether the node is ready, until it stops. The last value is false.
-pub async fn follow(node: Monitor, stopping: Stopping, serving: watch::Sender<bool>) {
+pub async fn run(node: Monitor, stopping: Stopping, serving: watch::Sender<bool>) {
     let until_stopped = async {
         while node.ready().await.is_ok() {
             serving.send(true);

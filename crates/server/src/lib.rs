@@ -49,7 +49,7 @@ pub use grpc::add_log;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
 pub use program::{Program, finding};
 pub use servers::{shown_cluster_id, shown_id};
-pub use service::{Gossip, Heard, Service};
+pub use service::{Gossip, GossipView, Service};
 pub use stopping::Stopping;
 
 use seedlog_raft::Monitor;
@@ -65,9 +65,9 @@ fn add_standard(services: Services, service: Option<&Service>, healthy: watch::R
 }
 
 /// Reports the node's health to those who watch it, until the node stops.
-fn follow_health(node: Monitor, stopping: Stopping, healthy: watch::Sender<bool>) {
+fn spawn_health(node: Monitor, stopping: Stopping, healthy: watch::Sender<bool>) {
     #[cfg(not(madsim))]
-    drop(seedlog_runtime::spawn(health::follow(node, stopping, healthy)));
+    drop(seedlog_runtime::spawn(health::run(node, stopping, healthy)));
     #[cfg(madsim)]
     drop((node, stopping, healthy));
 }

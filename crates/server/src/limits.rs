@@ -46,14 +46,14 @@ impl Limits {
     /// # Errors
     /// The first limit that is out of its range.
     pub fn check(&self) -> Result<(), BadLimit> {
-        let within = |name, value: usize, min, max| {
+        let check_range = |name, value: usize, min, max| {
             if (min..=max).contains(&value) { Ok(()) } else { Err(BadLimit { name, value, min, max }) }
         };
-        within("batch_bytes_max", self.batch_bytes_max, 1 << 10, BATCH_BYTES_CEILING)?;
+        check_range("batch_bytes_max", self.batch_bytes_max, 1 << 10, BATCH_BYTES_CEILING)?;
         // A batch with a single record needs up to 64 bytes more than the record.
-        within("record_bytes_max", self.record_bytes_max, 1, self.batch_bytes_max - 64)?;
-        within("in_flight_max", self.in_flight_max, 1, 1 << 16)?;
-        within("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)
+        check_range("record_bytes_max", self.record_bytes_max, 1, self.batch_bytes_max - 64)?;
+        check_range("in_flight_max", self.in_flight_max, 1, 1 << 16)?;
+        check_range("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)
     }
 }
 

@@ -37,7 +37,7 @@ type Answer = Result<ProduceResponse, Status>;
 
 /// A request whose answer is due. Most are outcomes, and a box for each would cost more than the space.
 #[allow(clippy::large_enum_variant)]
-enum Owed {
+enum Due {
     /// Raft has the request.
     Outcome { proposed: Proposed, topic: String, in_answer: bool, call: Call },
     /// The answer is known already, because the request was refused.
@@ -66,7 +66,7 @@ where
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
     let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
     let mut first = pin!(none_from(|owed| service.answer(owed)));
-    let mut behind: VecDeque<Owed> = VecDeque::new();
+    let mut behind: VecDeque<Due> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
     // Whether the request in `proposing` is the first one for its name.
@@ -93,7 +93,7 @@ where
         }
         if taking && proposing.is_none() && service.stopping().is_set() {
             taking = false;
-            behind.push_back(Owed::Answer(Err(ApiError::ShuttingDown.into())));
+            behind.push_back(Due::Answer(Err(ApiError::ShuttingDown.into())));
             continue;
         }
         if !taking && proposing.is_none() && first.is_none() && answered.is_empty() {
@@ -105,7 +105,7 @@ where
                 proposing.set(None);
                 // The refusal ends the stream: propose nothing after it.
                 taking &= !ends;
-                if is_new_name && let Owed::Outcome { proposed, topic, .. } = &owed {
+                if is_new_name && let Due::Outcome { proposed, topic, .. } = &owed {
                     topic_ids.insert(topic.clone(), proposed.target.topic_id);
                 }
                 behind.push_back(owed);
@@ -124,7 +124,7 @@ where
                         Call::begin(&service, Method::ProduceStream, |_| None).end(Some(&error));
                     }
                     taking = false;
-                    behind.push_back(Owed::Answer(Err(status)));
+                    behind.push_back(Due::Answer(Err(status)));
                 }
                 None => taking = false,
             },
@@ -163,11 +163,11 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
-    async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Owed, bool) {
+    async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Due, bool) {
         let (topic, in_answer) = (std::mem::take(&mut request.topic), request.errors_in_answers);
         match self.proposed(&topic, request, &call).await {
-            Err(refused) => (Owed::Answer(failure(refused, in_answer, call)), !in_answer),
-            Ok(proposed) => (Owed::Outcome { proposed, topic, in_answer, call }, false),
+            Err(refused) => (Due::Answer(failure(refused, in_answer, call)), !in_answer),
+            Ok(proposed) => (Due::Outcome { proposed, topic, in_answer, call }, false),
         }
     }
 
@@ -181,10 +181,10 @@ impl Service {
         Ok(Proposed { pending: pending.map_err(|refused| self.produce_error(refused, topic))?, target, bytes })
     }
 
-    async fn answer(&self, owed: Owed) -> Answer {
+    async fn answer(&self, owed: Due) -> Answer {
         match owed {
-            Owed::Answer(answer) => answer,
-            Owed::Outcome { proposed, topic, in_answer, call } => match proposed.pending.outcome().await {
+            Due::Answer(answer) => answer,
+            Due::Outcome { proposed, topic, in_answer, call } => match proposed.pending.outcome().await {
                 Ok(produced) => {
                     call.end(None::<&ApiError>);
                     Ok(self.appended(produced, &proposed.target, proposed.bytes))

@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 
 /// What the node knows from gossip. Empty if it does not gossip.
 #[derive(Default)]
-pub struct Heard {
+pub struct GossipView {
     /// This server is among them.
     pub servers: Vec<Server>,
     /// Why datagrams were dropped, and how many.
@@ -33,7 +33,7 @@ pub struct Heard {
     pub suspicions: u64,
 }
 
-pub type Gossip = Box<dyn Fn() -> Heard + Send + Sync>;
+pub type Gossip = Box<dyn Fn() -> GossipView + Send + Sync>;
 
 /// The API of one node, for one caller. Cheap to clone.
 #[derive(Clone)]
@@ -168,7 +168,7 @@ impl Service {
     }
 
     /// The same API for one call, whose trace gets the steps of the node.
-    pub(crate) fn within(self, call: &Call) -> Service {
+    pub(crate) fn in_call(self, call: &Call) -> Service {
         Service { trace: call.trace().cloned(), ..self }
     }
 
@@ -251,10 +251,10 @@ impl Service {
     }
 
     pub(crate) fn gossip_servers(&self) -> Vec<Server> {
-        self.heard().servers
+        self.gossip_view().servers
     }
 
-    pub(crate) fn heard(&self) -> Heard {
+    pub(crate) fn gossip_view(&self) -> GossipView {
         (self.shared.gossip)()
     }
 

@@ -136,7 +136,7 @@ impl Supervisor {
         if !self.steps.is_empty() {
             self.last_step = Instant::now();
         }
-        (1..=NODES).for_each(|number| self.look_after(number));
+        (1..=NODES).for_each(|number| self.supervise(number));
         std::thread::sleep(LOOK_EVERY);
     }
 
@@ -159,7 +159,7 @@ impl Supervisor {
                 self.node(number).signal(libc::SIGTERM);
                 self.stopping.insert(number, Instant::now());
             }
-            // A node that still stops is started by `look_after`.
+            // A node that still stops is started by `supervise`.
             Step::Start(number) if self.node(number).runs() => {}
             Step::Start(number) => self.node(number).start(),
             Step::Pause(number) => self.node(number).signal(libc::SIGSTOP),
@@ -190,7 +190,7 @@ impl Supervisor {
     }
 
     /// Judges a process that has ended by itself, and starts it again.
-    fn look_after(&mut self, number: u32) {
+    fn supervise(&mut self, number: u32) {
         let asked = self.stopping.get(&number).copied();
         let ended = self.node(number).ended();
         let complaint = match (ended, asked) {

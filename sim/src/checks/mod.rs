@@ -1,6 +1,7 @@
 //! The checks. Each file has one check, and canaries: tests with histories that the check must refuse.
 
 mod acked_survives;
+pub mod availability;
 pub mod cuts;
 mod exactly_once;
 pub mod gossip;
@@ -10,7 +11,6 @@ mod linearizable;
 mod log_time;
 pub mod mirror;
 pub mod one_truth;
-pub mod peace;
 mod prefix;
 pub mod progress;
 pub mod raft;
@@ -71,7 +71,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
     found
 }
 
-/// These checks work during the run, and complain there: [`raft`], [`gossip`], [`peace`], [`served`], [`stalled_disk`], [`steps`],
+/// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`], [`stalled_disk`], [`steps`],
 /// [`readiness`], [`groups`], [`space`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
 /// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {

@@ -11,7 +11,7 @@ pub enum How {
 }
 
 /// When to show the compiler's output.
-pub enum Told {
+pub enum CompilerOutput {
     AsItComes,
     IfItFails,
 }
@@ -20,7 +20,7 @@ pub enum Told {
 ///
 /// # Errors
 /// If cargo cannot be started or the build fails; the error has cargo's output.
-pub fn build(tree: &Path, how: How, told: Told) -> Result<PathBuf, String> {
+pub fn build(tree: &Path, how: How, told: CompilerOutput) -> Result<PathBuf, String> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(tree)
@@ -32,8 +32,8 @@ pub fn build(tree: &Path, how: How, told: Told) -> Result<PathBuf, String> {
             How::Unoptimised => &["--config", "sim/unoptimised.toml"],
         })
         .stderr(match told {
-            Told::AsItComes => Stdio::inherit(),
-            Told::IfItFails => Stdio::piped(),
+            CompilerOutput::AsItComes => Stdio::inherit(),
+            CompilerOutput::IfItFails => Stdio::piped(),
         })
         .output()
         .map_err(|error| format!("cargo build: {error}"))?;

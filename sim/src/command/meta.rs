@@ -30,7 +30,7 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
     let mut programs = vec![here.clone(), here.clone()];
     let mut runs = "twice in this build";
     if !one_build {
-        let other = build::build(Path::new("."), build::How::Unoptimised, build::Told::AsItComes)?;
+        let other = build::build(Path::new("."), build::How::Unoptimised, build::CompilerOutput::AsItComes)?;
         if std::fs::read(&here).ok() == std::fs::read(&other).ok() {
             return Err("this build is not optimised, so there is no second build to compare with".to_owned());
         }

@@ -174,11 +174,11 @@ fn bar(budget: u64, progress: bool) -> indicatif::ProgressBar {
 }
 
 fn sizes(plan: &Plan, result: &Result<Report, Broken>) -> Vec<(&'static str, String)> {
-    let Workload { producers, exactly_once, appenders, fencers, askers, consumers, late_tails, .. } = plan.workload;
+    let Workload { producers, exactly_once, appenders, fencers, fetchers, consumers, late_tails, .. } = plan.workload;
     let Workload { cluster_producers, callers, resumers, cluster_consumers, .. } = plan.workload;
     let writing = producers + exactly_once + appenders + fencers + cluster_producers + callers + resumers;
     let clients = writing
-        + askers
+        + fetchers
         + consumers
         + late_tails
         + cluster_consumers

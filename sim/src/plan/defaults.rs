@@ -47,7 +47,7 @@ impl Default for Workload {
             exactly_once: 1,
             appenders: 0,
             fencers: 0,
-            askers: 0,
+            fetchers: 0,
             consumers: 1,
             late_tails: 0,
             slow_tails: 0,
@@ -130,7 +130,7 @@ mod tests {
             exactly_once = 1
             appenders = 0
             fencers = 0
-            askers = 0
+            fetchers = 0
             consumers = 1
             late_tails = 0
             slow_tails = 0

@@ -138,7 +138,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         exactly_once: rng.random_range(0..=2).max(if producers_max < 10 { producers_max as u32 + 1 } else { 0 }),
         appenders: rng.random_range(0..=1),
         fencers: if rng.random_bool(0.6) { 0 } else { 2 },
-        askers: rng.random_range(0..=2),
+        fetchers: rng.random_range(0..=2),
         retention_ms_mean: if rng.random_bool(0.5) { 0 } else { rng.random_range(500..=4_000) },
         retention_age_ms: 0,
         retention_bytes: 0,

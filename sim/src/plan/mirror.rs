@@ -69,7 +69,7 @@ impl Plan {
             producers: rng.random_range(0..=1),
             exactly_once: rng.random_range(0..=1),
             consumers: 1,
-            askers: rng.random_range(0..=1),
+            fetchers: rng.random_range(0..=1),
             appenders: 0,
             slow_tails: 0,
             fencers: 0,

@@ -133,7 +133,7 @@ pub struct Workload {
     /// Clients that take the log from each other with fencing tokens.
     pub fencers: u32,
     /// Clients that send single read requests.
-    pub askers: u32,
+    pub fetchers: u32,
     /// Clients that follow the tail.
     pub consumers: u32,
     /// Clients whose tails begin late, again and again.

@@ -98,7 +98,7 @@ fn topics(plan: &Plan) -> Vec<Plan> {
 /// Removes kinds of client, or single clients.
 fn clients(plan: &Plan) -> Vec<Plan> {
     fn counts(workload: &mut Workload) -> [&mut u32; 18] {
-        let Workload { producers, exactly_once, appenders, fencers, askers, slow_tails, refused_writers, .. } =
+        let Workload { producers, exactly_once, appenders, fencers, fetchers, slow_tails, refused_writers, .. } =
             workload;
         let Workload { consumers, late_tails, cluster_producers, callers, resumers, cluster_consumers, .. } = workload;
         [
@@ -106,7 +106,7 @@ fn clients(plan: &Plan) -> Vec<Plan> {
             exactly_once,
             appenders,
             fencers,
-            askers,
+            fetchers,
             consumers,
             late_tails,
             slow_tails,

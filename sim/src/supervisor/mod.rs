@@ -404,7 +404,7 @@ impl Supervisor {
     }
 
     /// Lets simulated time pass while the supervisor goes on with its work.
-    pub async fn peace(&mut self, time: Duration) {
+    pub async fn settle(&mut self, time: Duration) {
         self.run_until(now_ns() + time.as_nanos() as u64, false).await;
     }
 

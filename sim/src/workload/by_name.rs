@@ -92,7 +92,7 @@ pub async fn read(world: World, client: Client, topic: &'static str, partition: 
         Ok(Ok(Some((record, topic_id)))) => {
             let answer = Existence { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
             world.lock().history.existences.push(answer);
-            asker::note(&world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
+            fetcher::note(&world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
             world.fired("read_by_name");
         }
         Ok(Err(error)) => known.into_iter().for_each(|place| sent_away(&world, BY_NAME, place, &error)),

@@ -29,7 +29,7 @@ pub async fn follow(maker: Maker) {
                 Err(error) => {
                     world.event(format!("consumer {number}: {error}"));
                     sent_away(&world, number, place, &error);
-                    asker::check_trimmed(&world, number, place, &error);
+                    fetcher::check_trimmed(&world, number, place, &error);
                     // The log was trimmed: continue at its new start.
                     if let Some(valid) = error.out_of_range()
                         && next.is_some_and(|next| next < valid.start)
@@ -47,7 +47,7 @@ pub async fn follow(maker: Maker) {
 
 pub fn see(world: &World, client: u32, place: Place, record: Record) {
     let applied = world.applied_end(place);
-    asker::belongs(world, client, place, &record);
+    fetcher::belongs(world, client, place, &record);
     if record.offset >= applied {
         world.complain(
             "one truth",

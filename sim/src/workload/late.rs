@@ -39,7 +39,7 @@ pub async fn begin(maker: Maker) {
         if read.len() as u64 > FAR_BEHIND {
             world.fired("tail_far_behind");
         }
-        last_time_ms = asker::note(&world, number, place, read).last().copied().unwrap_or_default();
+        last_time_ms = fetcher::note(&world, number, place, read).last().copied().unwrap_or_default();
     }
 }
 

@@ -145,13 +145,13 @@ impl Life<'_> {
         let taken = if rng.random_bool(0.1) { rng.random_range(0..records.len()) } else { records.len() };
         records.get(taken).into_iter().for_each(|record| self.consumer.put_back(record));
         self.polled = Some((place, offset + taken as u64));
-        asker::note(world, *client, place, records);
+        fetcher::note(world, *client, place, records);
     }
 
     fn changed(&mut self) {
         let (Member { client, world, .. }, partitions) = (self.member, self.consumer.partitions());
         world.event(format!("consumer {client} has the partitions {partitions:?}"));
-        world.look_at_groups();
+        world.observe_groups();
         if partitions.is_empty() {
             self.revoked_in = Some(world.term());
         } else if self.revoked_in.take().is_some_and(|term| term > 0 && term < world.term()) {

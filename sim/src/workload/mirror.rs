@@ -4,7 +4,7 @@
 use super::*;
 use crate::checks::mirror::{Log, check};
 use crate::plan::{MirrorCrash, Mirroring};
-use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, News, Standing};
+use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, MirrorStatus, News};
 use seedlog_client::{Cluster, Fetch, Header, Start};
 use std::sync::Arc;
 
@@ -65,12 +65,12 @@ impl MirrorMachine {
             let mirror = here.mirror();
             let (mut position, mut moved_ns) = (0, now_ns());
             while !here.world.complained() {
-                if let Ok(standing) = mirror.standing().await {
-                    if standing.lag() == 0 {
+                if let Ok(status) = mirror.status().await {
+                    if status.lag() == 0 {
                         return true;
                     }
-                    if copied(&standing) != position {
-                        (position, moved_ns) = (copied(&standing), now_ns());
+                    if copied(&status) != position {
+                        (position, moved_ns) = (copied(&status), now_ns());
                     }
                 }
                 if now_ns() - moved_ns > stall_max.as_nanos() as u64 {
@@ -130,7 +130,7 @@ impl Here {
         let tell = |news: News| {
             world.event(format!("mirror: {news:?}"));
             match news {
-                News::Began(standing) if copied(&standing) > 0 => world.fired("mirror_went_on"),
+                News::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
                 News::Began(_) | News::SourceDeleted { .. } => {}
                 News::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
                 News::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
@@ -184,7 +184,7 @@ impl Here {
             there.calls(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
         }
         // The checks of the source also know the records that it has trimmed.
-        asker::note(world, MIRROR, place, copy.records);
+        fetcher::note(world, MIRROR, place, copy.records);
     }
 
     /// Returns when the destination has the committed offsets of the source.
@@ -236,8 +236,8 @@ impl Here {
 }
 
 /// The sum of the offsets at which the copies end.
-fn copied(standing: &Standing) -> u64 {
-    standing.partitions.iter().map(|partition| partition.destination.end).sum()
+fn copied(status: &MirrorStatus) -> u64 {
+    status.partitions.iter().map(|partition| partition.destination.end).sum()
 }
 
 /// Fills every field that a record may have.

@@ -3,7 +3,6 @@
 
 mod admin;
 mod appender;
-mod asker;
 #[cfg(madsim)]
 mod backup;
 mod by_name;
@@ -12,6 +11,7 @@ mod cluster;
 mod consumer;
 mod exactly_once;
 mod fencer;
+mod fetcher;
 #[cfg(madsim)]
 mod intruder;
 mod kafka;
@@ -89,7 +89,7 @@ pub struct Clients {
     exactly_once: Vec<NodeHandle>,
     appenders: Vec<NodeHandle>,
     fencers: Vec<NodeHandle>,
-    askers: Vec<NodeHandle>,
+    fetchers: Vec<NodeHandle>,
     consumers: Vec<NodeHandle>,
     cluster_producers: Vec<NodeHandle>,
     cluster_consumers: Vec<NodeHandle>,
@@ -156,7 +156,7 @@ const EXACTLY_ONCE: u32 = 50;
 const CONSUMERS: u32 = 100;
 const APPENDERS: u32 = 200;
 const FENCERS: u32 = 300;
-const ASKERS: u32 = 400;
+const FETCHERS: u32 = 400;
 const CLUSTER_PRODUCERS: u32 = 500;
 const CALLERS: u32 = 550;
 const RESUMERS: u32 = 560;
@@ -208,7 +208,7 @@ impl Clients {
             exactly_once: nodes("exactly-once", EXACTLY_ONCE, workload.exactly_once),
             appenders: nodes("appender", APPENDERS, workload.appenders),
             fencers: nodes("fencer", FENCERS, workload.fencers),
-            askers: nodes("asker", ASKERS, workload.askers),
+            fetchers: nodes("fetcher", FETCHERS, workload.fetchers),
             consumers: nodes("consumer", CONSUMERS, workload.consumers),
             cluster_producers: nodes("cluster-producer", CLUSTER_PRODUCERS, workload.cluster_producers),
             cluster_consumers: nodes("cluster-consumer", CLUSTER_CONSUMERS, workload.cluster_consumers),
@@ -236,7 +236,7 @@ impl Clients {
     #[cfg(madsim)]
     pub fn ids(&self) -> Vec<NodeId> {
         let of_nodes =
-            [&self.producers, &self.exactly_once, &self.appenders, &self.fencers, &self.askers, &self.consumers];
+            [&self.producers, &self.exactly_once, &self.appenders, &self.fencers, &self.fetchers, &self.consumers];
         let all = of_nodes.into_iter().chain([
             &self.cluster_producers,
             &self.cluster_consumers,
@@ -281,8 +281,8 @@ impl Clients {
         for (client, node) in (FENCERS..).zip(&self.fencers) {
             writing.push(node.spawn(busy(client).write(fencer::fence)));
         }
-        for (client, node) in (ASKERS..).zip(&self.askers) {
-            reading.push(node.spawn(spread(client).read(asker::ask)));
+        for (client, node) in (FETCHERS..).zip(&self.fetchers) {
+            reading.push(node.spawn(spread(client).read(fetcher::ask)));
         }
         for (client, node) in (CONSUMERS..).zip(&self.consumers) {
             reading.push(node.spawn(spread(client).read(consumer::follow)));
@@ -341,10 +341,10 @@ impl Clients {
         for (client, partition) in (OLD_TOPIC..).zip(&old) {
             writing.push(self.admin.spawn(post(client, *partition).write(|maker| Producer::new(maker).unary())));
         }
-        reading.extend(old.first().map(|first| self.admin.spawn(post(OLD_TOPIC + 10, *first).read(asker::ask))));
+        reading.extend(old.first().map(|first| self.admin.spawn(post(OLD_TOPIC + 10, *first).read(fetcher::ask))));
         for (node, partition) in (1..=plan.nodes).zip(old.iter().cycle()) {
             let post = post(OLD_TOPIC + 10 + node, *partition);
-            reading.push(self.admin.spawn(post.read(move |maker| asker::read_old(maker, node))));
+            reading.push(self.admin.spawn(post.read(move |maker| fetcher::read_old(maker, node))));
         }
         if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
             writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));

@@ -23,7 +23,7 @@ pub async fn read_some(client: Client, world: World, number: u32, place: Place, 
     while !offsets.is_empty() {
         let start = Start::Offset(offsets.start);
         match client.fetch(Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }).await {
-            Ok(records) => offsets.start += asker::note(&world, number, place, records).len() as u64,
+            Ok(records) => offsets.start += fetcher::note(&world, number, place, records).len() as u64,
             // A trim may have removed the records.
             Err(error) => match error.out_of_range() {
                 Some(range) if offsets.start < range.start => offsets.start = range.start,

@@ -69,6 +69,6 @@ async fn read(maker: &mut Maker, from: u64, count: u64) -> u64 {
     if let Some(first) = read.first().filter(|first| first.offset != from) {
         world.complain("in order", format!("client {client} resumed at offset {from}, and got {}", first.offset));
     }
-    asker::note(world, *client, *place, read);
+    fetcher::note(world, *client, *place, read);
     next
 }

@@ -33,7 +33,7 @@ enum NatsSync {
 }
 
 impl Found {
-    pub fn look(scratch: &Path) -> Result<Found, BenchError> {
+    pub fn inspect(scratch: &Path) -> Result<Found, BenchError> {
         let (etcd, nats) = (in_path("etcd"), in_path("nats-server"));
         let nats_sync = nats.as_ref().map(|nats| nats_sync(nats, scratch)).transpose()?.flatten();
         let version = |name: &str, program: &Option<PathBuf>, flag: &str| match program {

@@ -5,7 +5,7 @@ use super::error::BadSetting;
 use super::layers::{Layers, Set};
 use super::source::Source;
 use crate::moment;
-use seedlog_agent::{Config, follow_gossip_keys};
+use seedlog_agent::{Config, watch_gossip_keys};
 use seedlog_auth::{Acl, Action, Files, Identity};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
@@ -101,7 +101,7 @@ impl Security {
     pub async fn apply(&self, config: &mut Config) -> Result<(), BadSetting> {
         let disk = Arc::new(RealDisk::new());
         if let Some(file) = &self.files[5] {
-            let keys = follow_gossip_keys(disk.clone(), absolute(file)?).await;
+            let keys = watch_gossip_keys(disk.clone(), absolute(file)?).await;
             config.gossip_keys = keys.map_err(|error| BadSetting::GossipKeys { error, from: file.from.clone() })?;
         }
         let Some(Certificates { server, to_peers }) = self.certificates()? else { return Ok(()) };

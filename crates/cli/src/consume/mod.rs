@@ -134,7 +134,7 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     }
     let addr = &args.cluster.servers.shown();
     let (cluster, _) = connect::cluster(&args.cluster).await?;
-    let cluster = cluster.within(span).topic(&args.topic);
+    let cluster = cluster.in_span(span).topic(&args.topic);
     let stop = Stop { count: args.count, bytes: args.max_bytes.map(|Size(bytes)| bytes), has_printed: false };
     let shape = match &args.format {
         Some(format) => Shape::Format(format.clone()),

@@ -27,7 +27,7 @@ impl History {
     /// Measures until the result is dropped.
     pub fn start(dir: &Path) -> Arc<History> {
         let history = Arc::new(History::default());
-        drop(seedlog_runtime::spawn(follow(Arc::downgrade(&history), dir.to_owned())));
+        drop(seedlog_runtime::spawn(sample(Arc::downgrade(&history), dir.to_owned())));
         history
     }
 
@@ -47,7 +47,7 @@ impl History {
     }
 }
 
-async fn follow(history: Weak<History>, dir: std::path::PathBuf) {
+async fn sample(history: Weak<History>, dir: std::path::PathBuf) {
     loop {
         let measured = dir.clone();
         let free = seedlog_runtime::blocking(move || free_bytes(&measured)).await;

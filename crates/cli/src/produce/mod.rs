@@ -162,7 +162,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         }
     };
     summary.has_several_partitions = has_several_partitions;
-    let producer = cluster.within(span).producer(options);
+    let producer = cluster.in_span(span).producer(options);
 
     let input_bytes = input.bytes;
     let progress = progress(input_bytes);

@@ -3,7 +3,7 @@
 use crate::backup::report::{topics_json, topics_table};
 use crate::failure::Failure;
 use crate::moment;
-use seedlog_agent::Standing;
+use seedlog_agent::StoppedNode;
 use seedlog_log::{DataDir, Identity, LogEnd, verify_data_dir};
 use seedlog_runtime::disk::Disk;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub struct Survivor {
     dir: PathBuf,
     identity: Identity,
-    standing: Standing,
+    stopped: StoppedNode,
     pub end: LogEnd,
 }
 
@@ -33,29 +33,29 @@ impl Survivor {
         };
         let identity = DataDir::read_identity(&**disk, dir).map_err(|error| refused(error.to_string()))?;
         let identity = identity.ok_or_else(|| refused("the file `identity` is missing".to_owned()))?;
-        let standing = Standing::read(disk, dir, identity, &end.membership);
-        let standing = standing.map_err(|error| refused(error.to_string()))?;
-        Ok(Survivor { dir: dir.to_owned(), identity, standing, end })
+        let stopped = StoppedNode::read(disk, dir, identity, &end.membership);
+        let stopped = stopped.map_err(|error| refused(error.to_string()))?;
+        Ok(Survivor { dir: dir.to_owned(), identity, stopped, end })
     }
 
     /// The name and the address that the node had in the old cluster.
     pub fn place(&self) -> (&str, &str) {
-        self.standing.me.as_ref().map_or(("", ""), |me| (&me.name, &me.rpc_addr))
+        self.stopped.me.as_ref().map_or(("", ""), |me| (&me.name, &me.rpc_addr))
     }
 
     /// Which records may be lost, as a sentence.
     fn loss(&self) -> String {
-        let standing = &self.standing;
-        let others = names(standing);
-        if standing.is_tail_lost {
+        let stopped = &self.stopped;
+        let others = names(stopped);
+        if stopped.is_tail_lost {
             return "LOST: the disk of this node had lost the end of its log. Later records and changes of topics are \
                     lost, also acknowledged ones."
                 .to_owned();
         }
-        if !standing.others_suffice {
+        if !stopped.others_suffice {
             return "Nothing is lost: the cluster acknowledged no record without this node.".to_owned();
         }
-        if standing.has_led {
+        if stopped.has_led {
             return format!(
                 "Probably nothing is lost: this node led the cluster, and has every record that was acknowledged until \
                  it stopped or lost the others. Later records and changes of topics are lost if {others} elected \
@@ -69,7 +69,7 @@ impl Survivor {
     }
 
     pub fn as_json(&self) -> Value {
-        let Survivor { identity, standing, end, .. } = self;
+        let Survivor { identity, stopped, end, .. } = self;
         json!({
             "cluster_id": format!("{:032x}", identity.cluster_id),
             "node_id": format!("{:016x}", identity.node_id),
@@ -80,25 +80,25 @@ impl Survivor {
             "kept_records": end.kept_records,
             "lacking": end.lacking,
             "unconfirmed_records": end.appended_records - end.committed_records,
-            "led": standing.has_led,
-            "may_lack_records": standing.is_tail_lost || standing.others_suffice,
+            "led": stopped.has_led,
+            "may_lack_records": stopped.is_tail_lost || stopped.others_suffice,
         })
     }
 }
 
-fn names(standing: &Standing) -> String {
-    let mut names: Vec<&str> = standing.others.iter().map(|peer| peer.name.as_str()).collect();
+fn names(stopped: &StoppedNode) -> String {
+    let mut names: Vec<&str> = stopped.others.iter().map(|peer| peer.name.as_str()).collect();
     names.sort_unstable();
     names.join(" and ")
 }
 
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Survivor { dir, identity, standing, end } = self;
+        let Survivor { dir, identity, stopped, end } = self;
         let LogEnd { committed_records, appended_records, topics, time_ms, .. } = end;
         writeln!(f, "{} has the data of {} ({identity}).", dir.display(), self.place().0)?;
-        if !standing.others.is_empty() {
-            writeln!(f, "The other voters are {}.", names(standing))?;
+        if !stopped.others.is_empty() {
+            writeln!(f, "The other voters are {}.", names(stopped))?;
         }
         if let Some(last) = end.last {
             writeln!(f, "Newest entry: term {}, index {}.", last.term, last.index)?;

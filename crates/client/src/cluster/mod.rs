@@ -78,8 +78,8 @@ impl Cluster {
     }
 
     /// The same cluster, whose calls belong to a span of the application: the servers add their steps to its trace. For
-    /// tails and producers see [`Client::within`].
-    pub fn within(&self, span: Option<Context>) -> Cluster {
+    /// tails and producers see [`Client::in_span`].
+    pub fn in_span(&self, span: Option<Context>) -> Cluster {
         Cluster { trace: span, ..self.clone() }
     }
 
@@ -115,7 +115,10 @@ impl Cluster {
     /// # Errors
     /// [`Error::outcome`] tells whether the record may be in the log.
     pub async fn produce(&self, record: Record) -> Result<Delivered, Error> {
-        self.shared_producer().send_within(self.target.partition, record, self.trace.clone().map(Box::new)).await?.await
+        self.shared_producer()
+            .send_in_span(self.target.partition, record, self.trace.clone().map(Box::new))
+            .await?
+            .await
     }
 
     /// The producer of all calls of [`Cluster::produce`] for this topic. A producer ends if its topic is fenced or
@@ -165,7 +168,7 @@ impl Cluster {
         let mut tries = Tries::new(self.options.call_timeout);
         loop {
             let picked = self.resolver.for_produce(tries.deadline).await.map_err(|error| tries.gave_up(error))?;
-            let error = match tries.within(Box::pin(call(self.bound(picked.client)))).await {
+            let error = match tries.with_timeout(Box::pin(call(self.bound(picked.client)))).await {
                 Ok(answer) => {
                     self.resolver.answered(&picked.address);
                     return Ok(answer);
@@ -252,7 +255,7 @@ impl Cluster {
     }
 
     fn bound(&self, client: Client) -> Client {
-        client.within(self.trace.clone()).with_target(self.target.clone())
+        client.in_span(self.trace.clone()).with_target(self.target.clone())
     }
 
     /// Makes one try at a server for reads.
@@ -294,7 +297,7 @@ impl Cluster {
                 true => self.resolver.for_produce(tries.deadline).await?,
                 false => self.resolver.for_consume(tries.deadline).await?,
             };
-            match tries.within(Box::pin(call(self.bound(picked.client)))).await {
+            match tries.with_timeout(Box::pin(call(self.bound(picked.client)))).await {
                 Ok(answer) => {
                     self.resolver.answered(&picked.address);
                     return Ok(answer);

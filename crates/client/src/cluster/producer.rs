@@ -105,16 +105,16 @@ impl Producer {
     /// # Errors
     /// If the record is too large for a message, or if the producer has ended. The record is not in the log.
     pub fn send(&self, record: Record) -> impl Future<Output = Result<Delivery, Error>> {
-        self.send_within(self.partition, record, None)
+        self.send_in_span(self.partition, record, None)
     }
 
     /// Like [`Producer::send`], to this partition.
     pub fn send_to(&self, partition: u32, record: Record) -> impl Future<Output = Result<Delivery, Error>> {
-        self.send_within(Some(partition), record, None)
+        self.send_in_span(Some(partition), record, None)
     }
 
     /// Like [`Producer::send`], as a part of the span `trace`.
-    pub(super) async fn send_within(
+    pub(super) async fn send_in_span(
         &self,
         partition: Option<u32>,
         record: Record,

@@ -134,7 +134,7 @@ impl Sending {
             let id = client.register_producer().await?;
             self.shared.pipeline().registered(id);
         }
-        client.with_target(self.target.clone()).within(self.trace.clone()).produce_stream().await
+        client.with_target(self.target.clone()).in_span(self.trace.clone()).produce_stream().await
     }
 
     /// Sends batches and reads answers over one stream. Returns without an error only while no batch is in flight.
@@ -205,7 +205,7 @@ impl Sending {
                 continue;
             };
             if let Some(span) = batch.trace {
-                sender.next_within(span);
+                sender.set_next_span(span);
             }
             sender.set_partition(batch.partition);
             let request = batch.conditions.request(&batch.records, shared.options.compression)?;

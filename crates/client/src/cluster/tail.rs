@@ -165,7 +165,7 @@ impl ClusterTail {
             }
             client.consume_stream(start).await
         });
-        match tries.within(opening).await {
+        match tries.with_timeout(opening).await {
             Ok(records) => {
                 self.cluster.resolver.answered(&picked.address);
                 Ok(Stream { address: picked.address, records, heard: clock::now() })

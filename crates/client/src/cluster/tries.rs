@@ -49,7 +49,7 @@ impl Tries {
     }
 
     /// Makes one try, within the deadline of the call. Box a large `call`: this future holds it several times.
-    pub async fn within<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    pub async fn with_timeout<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         if self.call_timeout.is_zero() {
             return call.await;
         }

@@ -2,7 +2,7 @@
 //!
 //! No call of a turn is repeated. After a failure, the next round finds the position and compares the records there.
 
-use super::pair::{Pair, PartitionStanding};
+use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
 use crate::client::{Client, Fetch, Start};
 use crate::cluster::Cluster;
@@ -27,15 +27,15 @@ struct Batches {
 }
 
 impl Mirror {
-    pub(super) async fn copy(&self, pair: &Pair, standing: &PartitionStanding) -> Result<(), MirrorError> {
+    pub(super) async fn copy(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
         // A connection can break and open again between two calls, without an error.
-        self.compare(pair, standing).await?;
-        let (from, to) = self.sides(pair, standing.partition);
-        let mut next = self.read(&from, standing.destination.end..standing.source.end).await?;
+        self.compare(pair, status).await?;
+        let (from, to) = self.sides(pair, status.partition);
+        let mut next = self.read(&from, status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
-            let rest = batches.offsets.end..if reads < READS_MAX { standing.source.end } else { 0 };
-            let (written, read) = join(self.write(&to, standing, batches), self.read(&from, rest)).await;
+            let rest = batches.offsets.end..if reads < READS_MAX { status.source.end } else { 0 };
+            let (written, read) = join(self.write(&to, status, batches), self.read(&from, rest)).await;
             next = written.and(read)?;
         }
         Ok(())
@@ -58,7 +58,7 @@ impl Mirror {
         read.await.map_err(MirrorError::at(Side::Source))
     }
 
-    async fn write(&self, to: &Cluster, standing: &PartitionStanding, mut rest: Batches) -> Result<(), MirrorError> {
+    async fn write(&self, to: &Cluster, status: &PartitionStatus, mut rest: Batches) -> Result<(), MirrorError> {
         use ApiError::*;
         loop {
             let Err(error) = to.write_once(|client| self.append(client, &mut rest)).await else { return Ok(()) };
@@ -73,7 +73,7 @@ impl Mirror {
             }
             return Err(match MirrorError::at(Side::Destination)(error) {
                 MirrorError::Call { error, .. } if !error.is_passing() => {
-                    let (topic, partition) = (standing.topic.clone(), standing.partition);
+                    let (topic, partition) = (status.topic.clone(), status.partition);
                     MirrorError::Refused { topic, partition, offset: rest.offsets.start, error }
                 }
                 error => error,

@@ -8,14 +8,14 @@
 
 mod copy;
 mod error;
-mod look;
 mod offsets;
 mod pair;
 mod run;
+mod status;
 
 pub use error::{MirrorError, Side};
-pub use look::Standing;
-pub use pair::PartitionStanding;
+pub use pair::PartitionStatus;
+pub use status::MirrorStatus;
 
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -70,7 +70,7 @@ pub struct Progress {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
     /// The mirror starts or continues to copy.
-    Began(Standing),
+    Began(MirrorStatus),
     /// The source deleted these offsets before they were copied, and the mirror skips them.
     Skipped { topic: String, partition: u32, trimmed: Range<u64> },
     /// The source no longer lists this topic. The destination keeps its copy.

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// How far the copy of one partition is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionStanding {
+pub struct PartitionStatus {
     pub topic: String,
     pub partition: u32,
     /// The offsets that the source has.
@@ -15,7 +15,7 @@ pub struct PartitionStanding {
     pub destination: Range<u64>,
 }
 
-impl PartitionStanding {
+impl PartitionStatus {
     /// The offsets that the source deleted before they were copied.
     pub fn trimmed(&self) -> Option<Range<u64>> {
         Some(self.destination.end..self.source.start).filter(|trimmed| !trimmed.is_empty())
@@ -40,9 +40,9 @@ impl Pair {
         Pair { mirror_of: format!("{source_id}/{}", source.id), source, copy }
     }
 
-    pub fn partitions(&self) -> impl Iterator<Item = PartitionStanding> {
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionStatus> {
         let offsets = |partition: &Partition| partition.first_offset..partition.next_offset;
-        self.source.partitions.iter().enumerate().map(move |(number, source)| PartitionStanding {
+        self.source.partitions.iter().enumerate().map(move |(number, source)| PartitionStatus {
             topic: self.source.name.clone(),
             partition: number as u32,
             source: offsets(source),
@@ -95,7 +95,7 @@ impl Pair {
             return Err(MirrorError::MorePartitions { topic, at_source, at_destination });
         }
         match self.partitions().find(|it| it.destination.end > it.source.end) {
-            Some(PartitionStanding { partition, source, destination, .. }) => Err(MirrorError::SourceIsShorter {
+            Some(PartitionStatus { partition, source, destination, .. }) => Err(MirrorError::SourceIsShorter {
                 topic,
                 partition,
                 position: destination.end,
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn only_records_trimmed_before_they_were_copied_count_as_trimmed() {
-        let at = |source| PartitionStanding { topic: "t".into(), partition: 0, source, destination: 0..3 };
+        let at = |source| PartitionStatus { topic: "t".into(), partition: 0, source, destination: 0..3 };
         let found = [0..9, 3..9, 5..9].map(at).map(|it| (it.trimmed(), it.lag()));
         assert_eq!(found, [(None, 6), (None, 6), (Some(3..5), 4)]);
     }

@@ -1,7 +1,7 @@
 //! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
 
-use super::look::Claimed;
-use super::pair::{Pair, PartitionStanding};
+use super::pair::{Pair, PartitionStatus};
+use super::status::Claimed;
 use super::{Mirror, MirrorError, News, Side};
 use crate::cluster::{PAUSE_LEAST, next_pause};
 use seedlog_api::v1::{Topic, TopicChange};
@@ -61,10 +61,10 @@ impl Mirror {
         if run.first_ends.is_none() {
             self.find_named().await?;
         }
-        let (standing, mut pairs) = self.look(&run.claimed, !run.is_compared).await?;
-        self.locked().lag = Some(standing.lag());
+        let (status, mut pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
+        self.locked().lag = Some(status.lag());
         if !std::mem::replace(&mut run.is_compared, true) {
-            tell(News::Began(standing));
+            tell(News::Began(status));
         }
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
@@ -88,16 +88,16 @@ impl Mirror {
             }
             run.claimed.insert(pair.source.name.clone(), id);
             let pair = &*pair;
-            for mut standing in pair.partitions() {
-                let first_end = first_ends.get(&(pair.source.id, standing.partition)).copied().unwrap_or(0);
-                if standing.destination.end < if self.options.ends_at_end { first_end } else { standing.source.end } {
-                    self.skip_trimmed(pair, &mut standing, tell).await?;
-                    turns.push((pair, standing));
+            for mut status in pair.partitions() {
+                let first_end = first_ends.get(&(pair.source.id, status.partition)).copied().unwrap_or(0);
+                if status.destination.end < if self.options.ends_at_end { first_end } else { status.source.end } {
+                    self.skip_trimmed(pair, &mut status, tell).await?;
+                    turns.push((pair, status));
                 }
             }
         }
         run.lagging = turns.iter().map(|(pair, _)| pair.source.name.clone()).collect();
-        self.for_each(&turns, |(pair, standing)| self.copy(pair, standing)).await?;
+        self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
         let (turns, is_due) =
             (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));
         if is_due || (turns == 0 && self.options.ends_at_end) {
@@ -124,7 +124,7 @@ impl Mirror {
     /// Another program has written to the copy between its check and the claim. If the new records are not those of the
     /// source, gives the topic back as it was.
     async fn check_claim(&self, claimed: &Claimed, checked: Topic) -> Result<(), MirrorError> {
-        let looked = self.look(claimed, true).await.map(drop);
+        let looked = self.list_pairs(claimed, true).await.map(drop);
         if let Err(MirrorError::Diverged { topic, .. } | MirrorError::SourceIsShorter { topic, .. }) = &looked
             && *topic == checked.name
         {
@@ -136,21 +136,16 @@ impl Mirror {
     }
 
     /// Moves the copy to the first offset of the source, if the copy ends before it.
-    async fn skip_trimmed(
-        &self,
-        pair: &Pair,
-        standing: &mut PartitionStanding,
-        tell: Tell<'_>,
-    ) -> Result<(), MirrorError> {
-        let Some(trimmed) = standing.trimmed() else { return Ok(()) };
-        let (topic, partition) = (standing.topic.clone(), standing.partition);
+    async fn skip_trimmed(&self, pair: &Pair, status: &mut PartitionStatus, tell: Tell<'_>) -> Result<(), MirrorError> {
+        let Some(trimmed) = status.trimmed() else { return Ok(()) };
+        let (topic, partition) = (status.topic.clone(), status.partition);
         // A new copy begins where the source begins, and has no record to lose.
         if (trimmed.start > 0 || pair.has_copied()) && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.
         tell(News::Skipped { topic, partition, trimmed: trimmed.clone() });
-        standing.destination = trimmed.end..trimmed.end;
+        status.destination = trimmed.end..trimmed.end;
         let copy = self.sides(pair, partition).1;
         let continued = copy.continue_at(trimmed.end, Some(trimmed.start), self.options.fencing_token).await;
         continued.map_err(MirrorError::at(Side::Destination))

@@ -35,7 +35,7 @@ pub struct EndedCalls {
 }
 
 impl EndedCalls {
-    /// [`follow`](super::follow) takes the receiver.
+    /// [`run`](super::run) takes the receiver.
     pub fn new(tracer: Tracer) -> (EndedCalls, mpsc::Receiver<Message>) {
         let (queue, receiver) = mpsc::channel(CALLS_MAX);
         (EndedCalls { queue, tracer }, receiver)

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 const ANSWERS_MAX: Duration = Duration::from_secs(1);
 
 /// Exports the spans of the calls in turn, until the node has stopped.
-pub async fn follow(node: Node, mut calls: mpsc::Receiver<Message>) {
+pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
     loop {
         let next = select! {
             next = calls.recv() => next,

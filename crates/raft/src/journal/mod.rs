@@ -9,7 +9,7 @@ mod late;
 mod spans;
 
 pub use ended::EndedCalls;
-pub use late::follow;
+pub use late::run;
 pub use spans::{Forward, Traced, from_wire, to_leader};
 
 use seedlog_log::EntryId;

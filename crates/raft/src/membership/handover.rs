@@ -17,7 +17,7 @@ const DAMAGED_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Transfers the leadership when the disk is full. Runs until the node stops.
-pub async fn follow_disk_space(node: Node) {
+pub async fn on_full_disk(node: Node) {
     let mut refused = node.disk_full_refusals().subscribe();
     // Whether the log says that no other voter has space.
     let mut told = false;
@@ -42,7 +42,7 @@ pub async fn follow_disk_space(node: Node) {
 
 /// Transfers the leadership when the log stays damaged: a leader may have to send or apply the lost entries. Runs until
 /// the node stops.
-pub async fn follow_damage(node: Node) {
+pub async fn on_damage(node: Node) {
     let mut damaged = node.log_store().repair_queue().damaged_since();
     loop {
         let since = select! {
@@ -71,7 +71,7 @@ pub async fn follow_damage(node: Node) {
 }
 
 /// Transfers the leadership while the disk is stalled. Runs until the node stops.
-pub async fn follow_stalled_disk(node: Node) {
+pub async fn on_stalled_disk(node: Node) {
     let (mut was_stalled, mut pause) = (false, node.config().heartbeat);
     loop {
         select! {

@@ -21,12 +21,12 @@ struct Inner {
     leader: Option<FromLeader>,
     /// The followers whose last answer said that their disk is full.
     full: BTreeMap<u64, NoSpace>,
-    told: Told,
+    hints: LeaderHints,
 }
 
 /// What this node tells its followers while it leads.
 #[derive(Debug, Clone, Default)]
-pub struct Told {
+pub struct LeaderHints {
     /// The voters that do not answer, if the others are no majority.
     pub missing: Vec<u64>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
@@ -48,14 +48,14 @@ pub struct FromLeader {
 
 impl Contact {
     pub fn new() -> Contact {
-        let (answers, told) = (BTreeMap::new(), Told::default());
+        let (answers, hints) = (BTreeMap::new(), LeaderHints::default());
         Contact {
             inner: Arc::new(Mutex::new(Inner {
                 since: clock::now(),
                 answers,
                 leader: None,
                 full: BTreeMap::new(),
-                told,
+                hints,
             })),
         }
     }
@@ -108,12 +108,12 @@ impl Contact {
         last.unwrap_or(inner.since).elapsed()
     }
 
-    pub fn tell(&self, told: Told) {
-        self.lock().told = told;
+    pub fn set_hints(&self, hints: LeaderHints) {
+        self.lock().hints = hints;
     }
 
-    pub fn told(&self) -> Told {
-        self.lock().told.clone()
+    pub fn hints(&self) -> LeaderHints {
+        self.lock().hints.clone()
     }
 }
 

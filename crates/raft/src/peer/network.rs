@@ -4,7 +4,7 @@ use super::ack_timeout::InFlight;
 use super::acknowledged::Acknowledged;
 use super::append_requests::AppendRequests;
 use super::clocks::PeerClocks;
-use super::contact::{Contact, Told};
+use super::contact::{Contact, LeaderHints};
 use super::entries::EntryQuery;
 use crate::error::LeaderHint;
 use crate::journal::Action;
@@ -125,7 +125,7 @@ impl Peers {
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
         let mut client = self.client(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
-        let answer = as_encoded(within(self.patience, client.read_index(request)).await?.into_inner())?;
+        let answer = as_encoded(with_timeout(self.patience, client.read_index(request)).await?.into_inner())?;
         answer.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
     }
 
@@ -137,7 +137,7 @@ impl Peers {
         let shared = self.group_client(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
-        let answer = as_encoded(within(longest, shared.1.clone().coordinate(request)).await?.into_inner())?;
+        let answer = as_encoded(with_timeout(longest, shared.1.clone().coordinate(request)).await?.into_inner())?;
         groups::Response::decode(&answer.response).ok_or_else(|| Status::internal("the answer does not decode"))
     }
 
@@ -160,7 +160,7 @@ impl Peers {
     pub async fn free_record_bytes(&self, node_id: u64, known: &str) -> Result<u64, Status> {
         let mut client = self.client(node_id, known)?;
         let request = v1::RoomRequest { route: self.route(node_id) };
-        Ok(as_encoded(within(self.patience, client.room(request)).await?.into_inner())?.bytes)
+        Ok(as_encoded(with_timeout(self.patience, client.room(request)).await?.into_inner())?.bytes)
     }
 
     /// Asks another node for entries that this node has lost.
@@ -170,7 +170,7 @@ impl Peers {
     pub async fn entries(&self, node_id: u64, known: &str, query: &EntryQuery) -> Result<v1::EntriesResponse, Status> {
         let mut client = self.client(node_id, known)?;
         let request = query.request(self.route(node_id));
-        as_encoded(within(self.patience, client.entries(request)).await?.into_inner())
+        as_encoded(with_timeout(self.patience, client.entries(request)).await?.into_inner())
     }
 
     /// Tells a leader that this node has lost acknowledged entries, or has them again. Returns the term in which the
@@ -181,7 +181,7 @@ impl Peers {
     pub async fn lost(&self, node_id: u64, known: &str, lost: bool) -> Result<u64, Status> {
         let mut client = self.client(node_id, known)?;
         let request = v1::LostRequest { route: self.route(node_id), lost };
-        Ok(as_encoded(within(self.patience, client.lost(request)).await?.into_inner())?.term)
+        Ok(as_encoded(with_timeout(self.patience, client.lost(request)).await?.into_inner())?.term)
     }
 
     /// Asks a voter for the end of its log, as a candidate does before an election. The question changes nothing there.
@@ -192,7 +192,7 @@ impl Peers {
         let mut client = self.client(node_id, known)?;
         let candidate = Some(v1::Ballot { term, node_id: self.me.node_id, committed: false });
         let request = v1::PreVoteRequest { route: self.route(node_id), candidate, last: None };
-        let answer = within(self.patience, client.pre_vote(request)).await?.into_inner();
+        let answer = with_timeout(self.patience, client.pre_vote(request)).await?.into_inner();
         self.contact.note_answer(node_id);
         as_encoded(answer)
     }
@@ -205,7 +205,7 @@ impl Peers {
         let unknown = |status: Status| v1::Failure { reason: status.to_string(), ..v1::Failure::default() };
         let mut client = self.client(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
-        let answer = within(CHANGE_MAX, client.change(request)).await.map_err(unknown)?;
+        let answer = with_timeout(CHANGE_MAX, client.change(request)).await.map_err(unknown)?;
         answer.into_inner().failure.map_or(Ok(()), Err)
     }
 }
@@ -218,7 +218,7 @@ impl Peers {
     }
 }
 
-async fn within<T>(longest: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+async fn with_timeout<T>(longest: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let late = |_| Err(Status::deadline_exceeded(format!("no answer within {longest:?}")));
     clock::timeout(longest, call).await.unwrap_or_else(late)
 }
@@ -373,7 +373,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             });
             let (counted, contact) = (in_flight.clone(), self.peers.contact.clone());
             let requests = stream::iter([first]).chain(rest).map(move |request| {
-                let Told { missing, majority_ahead_ms, use_reserve } = contact.told();
+                let LeaderHints { missing, majority_ahead_ms, use_reserve } = contact.hints();
                 let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
                 let request = v1::AppendRequest { missing, clock_ms, use_reserve, ..request };
                 counted.sent(request.encoded_len());

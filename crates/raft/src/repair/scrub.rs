@@ -24,7 +24,7 @@ pub struct Scrubbing {
 }
 
 /// Scrubs the log until the node stops.
-pub async fn follow(node: Node) {
+pub async fn run(node: Node) {
     let rate = node.config().scrub_bytes_per_s;
     if rate == 0 {
         return;

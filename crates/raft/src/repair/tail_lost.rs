@@ -106,7 +106,7 @@ impl TailLost {
         self.silently_lost_entries.load(Ordering::Relaxed)
     }
 
-    /// Sets the state, and returns whether it changed. `tail_recovery::follow` writes the file before it tells any
+    /// Sets the state, and returns whether it changed. `tail_recovery::run` writes the file before it tells any
     /// leader, so no leader appends earlier.
     pub(super) fn set(&self) -> bool {
         self.is_tail_lost.send_if_modified(|is_tail_lost| {

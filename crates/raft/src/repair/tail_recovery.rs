@@ -74,7 +74,7 @@ impl Node {
 }
 
 /// Runs the recovery each time the marker is set, until the node stops.
-pub async fn follow(node: Node) {
+pub async fn run(node: Node) {
     let mut is_tail_lost = node.tail_lost().is_tail_lost.subscribe();
     let recovering = async {
         while is_tail_lost.wait_for(|is_tail_lost| *is_tail_lost).await.is_ok() {

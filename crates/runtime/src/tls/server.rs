@@ -68,7 +68,7 @@ impl ServerTls {
         let (followed, read) = FollowedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
         let current = RwLock::new(Arc::new(Current::new(&files, &read, |_| Ok(()))?));
         let tls = Arc::new(ServerTls { files, name_of, current });
-        drop(crate::spawn(follow(Arc::downgrade(&tls), followed, host)));
+        drop(crate::spawn(reload(Arc::downgrade(&tls), followed, host)));
         Ok(tls)
     }
 
@@ -89,7 +89,7 @@ impl ServerTls {
     }
 }
 
-async fn follow(tls: Weak<ServerTls>, mut followed: FollowedFiles, host: String) {
+async fn reload(tls: Weak<ServerTls>, mut followed: FollowedFiles, host: String) {
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {

@@ -27,7 +27,7 @@ pub fn activity(service: &Service) -> Result<Response, Failure> {
 }
 
 /// Adds a step every few seconds until the node stops.
-pub async fn follow(service: Service) {
+pub async fn sample(service: Service) {
     let mut before = totals(&service);
     loop {
         seedlog_runtime::select! {

@@ -31,7 +31,7 @@ mod tls_port;
 mod topics;
 mod whole;
 
-pub use activity::follow as follow_activity;
+pub use activity::sample as sample_activity;
 pub use listener::HttpListener;
 pub use metrics::metrics_page;
 pub use tls_port::on_tls_port;

@@ -190,7 +190,7 @@ async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response
     };
     let header = |name| parts.headers.get(name)?.to_str().ok();
     let mut call = endpoint.method().map(|method| Call::begin(&service, method, header));
-    let service = call.iter().fold(service, Service::within).expecting(header(seedlog_api::CLUSTER));
+    let service = call.iter().fold(service, Service::in_call).expecting(header(seedlog_api::CLUSTER));
     let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
     let answer = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;
     if let Some(call) = call {

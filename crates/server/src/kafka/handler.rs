@@ -40,7 +40,7 @@ pub struct Handler {
 impl Handler {
     pub fn begin(service: &Service, api: Api, version: i16) -> Handler {
         let call = Call::begin(service, Method::Kafka(api), |_| None);
-        let (service, charge) = (service.clone().within(&call), service.caller().account.charge(0));
+        let (service, charge) = (service.clone().in_call(&call), service.caller().account.charge(0));
         let (confirmation, failure) = (OnceLock::new(), OnceLock::new());
         Handler {
             service,

@@ -51,7 +51,7 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let file = root.join("sim/bugs/MATRIX.md");
     let tree = Tree::new(&root, &root.join("target/bugs"))?;
     let how = if args.unoptimised { build::How::Unoptimised } else { build::How::Usual };
-    let build = || build::build(&tree.path, how, build::Told::IfItFails);
+    let build = || build::build(&tree.path, how, build::CompilerOutput::IfItFails);
     // The shared build has all bugs, so that it serves the next selection, too.
     let several = wanted.len() > 1;
     let switched = if several { tree.with_switch(bugs.iter().map(|bug| &*bug.patch))? } else { Vec::new() };

@@ -124,7 +124,7 @@ impl Member {
         let synced = self.session.call(request).await.filter(|synced| synced.error == ErrorCode::NONE)?;
         let world = &self.maker.world;
         world.event(format!("client {} is {:?} of {}", self.maker.client, self.now, self.group));
-        world.look_at_groups();
+        world.observe_groups();
         if synced.assignment != assignment || !world.lock().groups.is_assigned(&self.group, joined.generation as u32) {
             self.complain(format!("got the assignment {:?}, which no node has applied", synced.assignment));
         }

@@ -55,7 +55,7 @@ impl Reader {
     async fn fetch_at_the_end(&mut self) -> Option<()> {
         let end = self.maker.world.lock().history[self.maker.place].acked_next_offset();
         let records = self.fetch(end, 0).await?.unwrap_or_default();
-        asker::note(&self.maker.world, self.maker.client, self.maker.place, records);
+        fetcher::note(&self.maker.world, self.maker.client, self.maker.place, records);
         Some(())
     }
 

@@ -43,7 +43,7 @@ async fn one_trace_spans_the_client_the_follower_the_leader_and_its_peers() {
     let exporter = Exporter::start(tracer.clone(), spans, targets);
     let call = tracer.begin(None, clock::now()).unwrap();
     let context: TraceContext = call.context.clone();
-    let client = Client::connect(cluster.text(follower, "rpc_addr")).unwrap().within(Some(context.clone()));
+    let client = Client::connect(cluster.text(follower, "rpc_addr")).unwrap().in_span(Some(context.clone()));
     client
         .produce(vec![Record { value: "secret".into(), key: Some("hidden".into()), ..Record::default() }])
         .await

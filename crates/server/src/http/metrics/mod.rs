@@ -36,7 +36,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     connections::add(&mut page);
     page.flag("ready", READY, health::not_ready(service).is_empty());
     raft::add(&mut page, service);
-    raft::add_gossip(&mut page, &service.heard());
+    raft::add_gossip(&mut page, &service.gossip_view());
     calls::add(&mut page, service);
     disk::add(&mut page, node).await;
     // These series can be many, so no scrape holds them while waiting for the disk.

@@ -2,7 +2,7 @@
 
 use super::page::Page;
 use crate::servers::{shown_cluster_id, shown_id};
-use crate::service::{Heard, Service};
+use crate::service::{GossipView, Service};
 use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
 
@@ -64,7 +64,7 @@ fn shown_name(member: &Member, status: &Status) -> String {
 }
 
 /// Adds nothing if the node does not gossip.
-pub fn add_gossip(page: &mut Page, heard: &Heard) {
+pub fn add_gossip(page: &mut Page, heard: &GossipView) {
     if heard.servers.is_empty() {
         return;
     }

@@ -6,7 +6,7 @@ use crate::http::answer::tests::text;
 use crate::http::hosts::Hosts;
 use crate::http::routes;
 use crate::limits::Limits;
-use crate::service::{Heard, Service};
+use crate::service::{GossipView, Service};
 use crate::stopping::Stopping;
 use axum::body::Body;
 use axum::extract::Request;
@@ -125,7 +125,7 @@ async fn serving_from(disk: &SimDisk) -> Service {
     node.monitor().ready().await.unwrap();
     node.default_partition().produce(vec!["a record".into()]).await.unwrap();
     let (rpc_addr, stopping) = ("127.0.0.1:8400".to_owned(), Stopping::default());
-    Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(Heard::default), None)
+    Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
 }
 
 async fn scrape(stage: Stage) -> String {

@@ -2,7 +2,7 @@
 //! other node replaces a leader that the majority hears. (Raft without pre-votes breaks the second rule: a node that
 //! was cut off comes back with a newer term.)
 //!
-//! This file does not depend on the simulation: [`Peace::see`] gets the observed states and returns what is wrong.
+//! This file does not depend on the simulation: [`Availability::see`] gets the observed states and returns what is wrong.
 
 use crate::health::Health;
 use seedlog_raft::{Observation, ObservedVote};
@@ -16,7 +16,7 @@ pub const SETTLED_NS: u64 = 3_000_000_000;
 pub const LED_MAX_NS: u64 = 10_000_000_000;
 
 #[derive(Debug, Default)]
-pub struct Peace {
+pub struct Availability {
     settled: Option<Settled>,
     /// The newest term that had a leader, and the time when it was first seen.
     led: Option<(u64, u64)>,
@@ -32,7 +32,7 @@ struct Settled {
     followers: Vec<u32>,
 }
 
-impl Peace {
+impl Availability {
     /// `nodes` has all running nodes by number; `size` is the number of machines in the cluster.
     ///
     /// # Errors
@@ -199,49 +199,49 @@ mod tests {
 
     #[test]
     fn canary_one_that_was_cut_off_begins_a_term() {
-        let (mut peace, health) = (Peace::default(), cut_off(well()));
-        assert_eq!(peace.see(0, &health, &led(), 3), Ok(()));
-        assert_eq!(peace.see(4 * SECOND, &health, &led(), 3), Ok(()));
+        let (mut availability, health) = (Availability::default(), cut_off(well()));
+        assert_eq!(availability.see(0, &health, &led(), 3), Ok(()));
+        assert_eq!(availability.see(4 * SECOND, &health, &led(), 3), Ok(()));
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
-        assert!(peace.see(4 * SECOND + 1, &health, &raised, 3).is_err());
+        assert!(availability.see(4 * SECOND + 1, &health, &raised, 3).is_err());
     }
 
     #[test]
     fn a_new_term_is_fine_when_the_leader_was_to_hand_over_and_could_not() {
         // Seed 41000067: the node that was to take over the leadership was cut off and came back much later.
-        let (mut peace, health) = (Peace::default(), cut_off(well()));
+        let (mut availability, health) = (Availability::default(), cut_off(well()));
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
             nodes.entry(1).and_modify(|leader| leader.hands_over = true);
             nodes
         };
-        peace.see(0, &health, &handing(led()), 3).unwrap();
-        peace.see(4 * SECOND, &health, &handing(led()), 3).unwrap();
+        availability.see(0, &health, &handing(led()), 3).unwrap();
+        availability.see(4 * SECOND, &health, &handing(led()), 3).unwrap();
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
-        assert_eq!(peace.see(5 * SECOND, &health, &handing(raised), 3), Ok(()));
+        assert_eq!(availability.see(5 * SECOND, &health, &handing(raised), 3), Ok(()));
     }
 
     #[test]
     fn a_new_term_is_fine_when_the_leader_is_disturbed_or_has_just_begun() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
-        let (mut peace, mut health) = (Peace::default(), cut_off(well()));
-        peace.see(0, &health, &led(), 3).unwrap();
-        peace.see(4 * SECOND, &health, &led(), 3).unwrap();
+        let (mut availability, mut health) = (Availability::default(), cut_off(well()));
+        availability.see(0, &health, &led(), 3).unwrap();
+        availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         health.node(1, false, 4 * SECOND);
-        assert_eq!(peace.see(5 * SECOND, &health, &raised, 3), Ok(()));
-        let (mut peace, health) = (Peace::default(), cut_off(well()));
-        peace.see(4 * SECOND, &health, &led(), 3).unwrap();
-        assert_eq!(peace.see(5 * SECOND, &health, &raised, 3), Ok(()));
+        assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
+        let (mut availability, health) = (Availability::default(), cut_off(well()));
+        availability.see(4 * SECOND, &health, &led(), 3).unwrap();
+        assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
     }
 
     #[test]
     fn canary_no_leader_although_two_nodes_hear_each_other() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
         let health = cut_off(well());
-        assert_eq!(Peace::default().see(9 * SECOND, &health, &no_leader, 3), Ok(()));
-        assert!(Peace::default().see(10 * SECOND, &health, &no_leader, 3).is_err());
-        assert_eq!(Peace::default().see(10 * SECOND, &health, &led(), 3), Ok(()));
+        assert_eq!(Availability::default().see(9 * SECOND, &health, &no_leader, 3), Ok(()));
+        assert!(Availability::default().see(10 * SECOND, &health, &no_leader, 3).is_err());
+        assert_eq!(Availability::default().see(10 * SECOND, &health, &led(), 3), Ok(()));
         let mut alone = health;
         alone.link(1, 2, false, 0);
-        assert_eq!(Peace::default().see(10 * SECOND, &alone, &no_leader, 3), Ok(()));
+        assert_eq!(Availability::default().see(10 * SECOND, &alone, &no_leader, 3), Ok(()));
     }
 }

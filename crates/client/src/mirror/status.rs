@@ -1,6 +1,6 @@
 //! Asks both clusters for their topics, and compares their last records. This module changes nothing.
 
-use super::pair::{Pair, PartitionStanding};
+use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -10,17 +10,17 @@ use std::collections::BTreeMap;
 
 /// How far a copy is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct MirrorStatus {
     pub source_id: String,
     pub destination_id: String,
     /// All partitions that the mirror copies.
-    pub partitions: Vec<PartitionStanding>,
+    pub partitions: Vec<PartitionStatus>,
 }
 
-impl Standing {
+impl MirrorStatus {
     /// The number of records that are still to be copied.
     pub fn lag(&self) -> u64 {
-        self.partitions.iter().map(PartitionStanding::lag).sum()
+        self.partitions.iter().map(PartitionStatus::lag).sum()
     }
 }
 
@@ -33,9 +33,9 @@ impl Mirror {
     /// # Errors
     /// If a cluster does not answer, or if the mirror could not continue this copy: see [`MirrorError`]. Deleted
     /// records are no error here.
-    pub async fn standing(&self) -> Result<Standing, MirrorError> {
+    pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
         self.find_named().await?;
-        Ok(self.look(&Claimed::new(), true).await?.0)
+        Ok(self.list_pairs(&Claimed::new(), true).await?.0)
     }
 
     /// Checks that the source has the topics that the options name.
@@ -47,11 +47,11 @@ impl Mirror {
     }
 
     /// Lists and checks the topics to copy. Compares the last records of copies from another source, or of all.
-    pub(super) async fn look(
+    pub(super) async fn list_pairs(
         &self,
         claimed: &Claimed,
         compares_all: bool,
-    ) -> Result<(Standing, Vec<Pair>), MirrorError> {
+    ) -> Result<(MirrorStatus, Vec<Pair>), MirrorError> {
         // The destination must be asked first. Otherwise it could seem to have more records than the source.
         let (destination_id, mut copies) = list(&self.destination, Side::Destination).await?;
         let (source_id, topics) = list(&self.source, Side::Source).await?;
@@ -68,12 +68,12 @@ impl Mirror {
         for pair in &pairs {
             pair.check(&destination_id, claimed.get(&pair.source.name).copied())?;
             if compares_all || pair.foreign_copy().is_some() {
-                comparisons.extend(pair.partitions().map(|standing| (pair, standing)));
+                comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, standing)| self.compare(pair, standing)).await?;
+        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status)).await?;
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
-        Ok((Standing { source_id, destination_id, partitions }, pairs))
+        Ok((MirrorStatus { source_id, destination_id, partitions }, pairs))
     }
 
     /// The clients of one partition at the source and at the destination. The copy must exist.
@@ -84,8 +84,8 @@ impl Mirror {
     }
 
     /// Checks that the source has the last record of the copy at the same offset.
-    pub(super) async fn compare(&self, pair: &Pair, standing: &PartitionStanding) -> Result<(), MirrorError> {
-        let PartitionStanding { topic, partition, source, destination } = standing.clone();
+    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
+        let PartitionStatus { topic, partition, source, destination } = status.clone();
         let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
         if !source.contains(&offset) || destination.is_empty() {
             // One side has deleted the record, so only the ids of cluster and topic identify it.

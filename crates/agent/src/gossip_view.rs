@@ -2,14 +2,14 @@
 
 use seedlog_api::v1::{Gossip, Liveness, Server};
 use seedlog_gossip::{Counters, Member, Members, State};
-use seedlog_server::Heard;
+use seedlog_server::GossipView;
 use std::time::Duration;
 
 /// This node and all others that gossip knows, and what it has counted.
-pub fn heard(members: &Members, counters: Counters) -> Heard {
+pub fn gossip_view(members: &Members, counters: Counters) -> GossipView {
     let Counters { foreign, replayed, garbage, suspects, suspicions, .. } = counters;
     let others = members.others.values().map(|known| server(&known.member, known.state));
-    Heard {
+    GossipView {
         servers: others.chain([server(&members.me, State::Alive)]).collect(),
         dropped: vec![("foreign", foreign), ("replayed", replayed), ("garbage", garbage)],
         suspects,

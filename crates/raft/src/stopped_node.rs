@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct StoppedNode {
     /// This node in the newest membership that it knows. `None` if it is no member.
     pub me: Option<Peer>,
     /// The other voters.
@@ -22,22 +22,22 @@ pub struct Standing {
     pub is_tail_lost: bool,
 }
 
-impl Standing {
+impl StoppedNode {
     /// Reads the vote and the markers of the stopped node `me` in the data directory `root`. `membership` is the payload
     /// of the newest membership entry in its log.
     ///
     /// # Errors
     /// If a file cannot be read, is damaged, or belongs to another node.
-    pub fn read(disk: &Arc<dyn Disk>, root: &Path, me: Identity, membership: &[u8]) -> Result<Standing, OpenError> {
+    pub fn read(disk: &Arc<dyn Disk>, root: &Path, me: Identity, membership: &[u8]) -> Result<StoppedNode, OpenError> {
         let dir = DataDir::group_dir_of(root);
         let vote = VoteFile::new(disk.clone(), &dir, me).read()?;
         let has_led = vote.is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me.node_id);
         let is_tail_lost = TailLostFile::new(disk.clone(), &dir, me).is_there()?;
         let membership = decode_membership(membership).unwrap_or_default();
-        Ok(Standing::of(&membership, me.node_id, has_led, is_tail_lost))
+        Ok(StoppedNode::of(&membership, me.node_id, has_led, is_tail_lost))
     }
 
-    fn of(membership: &Membership, me: u64, has_led: bool, is_tail_lost: bool) -> Standing {
+    fn of(membership: &Membership, me: u64, has_led: bool, is_tail_lost: bool) -> StoppedNode {
         let others =
             membership.nodes().filter(|(id, _)| **id != me && membership.voter_ids().any(|voter| voter == **id));
         // During a change of the voters, there are two groups, and each needs a majority. But the others may
@@ -45,7 +45,7 @@ impl Standing {
         let suffice = |voters: &std::collections::BTreeSet<u64>| {
             voters.iter().filter(|voter| **voter != me).count() > voters.len() / 2
         };
-        Standing {
+        StoppedNode {
             me: membership.get_node(&me).cloned(),
             others: others.map(|(_, peer)| peer.clone()).collect(),
             others_suffice: membership.get_joint_config().iter().any(suffice),
@@ -64,7 +64,7 @@ mod tests {
     fn a_node_whose_removal_has_begun_may_lack_records() {
         let nodes: BTreeMap<u64, Peer> = [1, 2].map(|id| (id, Peer::default())).into();
         let membership = Membership::new(vec![[1, 2].into(), [2].into()], nodes).unwrap();
-        assert!(Standing::of(&membership, 1, false, false).others_suffice);
+        assert!(StoppedNode::of(&membership, 1, false, false).others_suffice);
     }
 
     #[test]
@@ -73,10 +73,10 @@ mod tests {
         for (voters, suffice) in [(vec![1], false), (vec![1, 2], false), (vec![1, 2, 3], true), (vec![2, 3, 4], true)] {
             let nodes: BTreeMap<u64, Peer> = (1..=5).map(peer).collect();
             let membership = Membership::new(vec![BTreeSet::from_iter(voters.clone())], nodes).unwrap();
-            let standing = Standing::of(&membership, 1, false, false);
-            assert_eq!(standing.others_suffice, suffice, "{voters:?}");
-            assert_eq!(standing.others.len(), voters.iter().filter(|voter| **voter != 1).count());
-            assert_eq!(standing.me.unwrap().name, "node-1");
+            let stopped = StoppedNode::of(&membership, 1, false, false);
+            assert_eq!(stopped.others_suffice, suffice, "{voters:?}");
+            assert_eq!(stopped.others.len(), voters.iter().filter(|voter| **voter != 1).count());
+            assert_eq!(stopped.me.unwrap().name, "node-1");
         }
     }
 }
