@@ -70,7 +70,7 @@ impl StoredBatch {
             name: name.to_owned(),
             value: keep(value.unwrap_or_default()),
         };
-        out.headers.extend(record.headers.into_iter().map(header));
+        out.headers.extend(record.headers.map(header));
         // `encode` writes the type last, and without a sign or leading zeros. All other headers belong to the client.
         let last = out.headers.last().filter(|last| last.name == TYPE && matches!(last.value[..], [b'1'..=b'9', ..]));
         if let Some(kind) = last.and_then(|last| str::from_utf8(&last.value).ok()?.parse().ok()) {

@@ -100,19 +100,30 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
         crate::topic::confirm(&deleted_by_skipping(&mirror.status().await.map_err(failed)?))?;
     }
     let mut signals = Signals::install()?;
-    let shown = Shown::new();
+    let (shown, mut log, mut refused_groups) = (Shown::new(), log(), Vec::new());
+    let tell = |news: News| {
+        if let (News::OffsetsRefused { group, .. }, true) = (&news, args.once) {
+            refused_groups.push(group.clone());
+        }
+        log(news);
+    };
     let ended = seedlog_runtime::select! {
         () = signals.next() => match args.once {
             true => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete")),
             false => Ok(()),
         },
-        ended = mirror.run(log()) => ended.map_err(failed),
+        ended = mirror.run(tell) => ended.map_err(failed),
         never = shown.refresh(&mirror) => never,
     };
     shown.bar.finish_and_clear();
     let progress = mirror.progress();
     let summary = output::result(format, &progress_json(&progress), &format!("{}\n", progress_text(&progress)));
     ended?;
+    if !refused_groups.is_empty() {
+        return Err(Failure::new(format!(
+            "the records are copied, but not the offsets of the groups {refused_groups:?}"
+        )));
+    }
     summary
 }
 

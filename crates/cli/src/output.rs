@@ -1,5 +1,8 @@
 //! Writes results to stdout. A reader that closes the pipe is no failure: `seedlog consume | head -1` ends quietly.
 
+// This rule is for the log's files.
+#![allow(clippy::disallowed_types)]
+
 use crate::failure::Failure;
 use clap::ValueEnum;
 use serde::Serialize;

@@ -16,12 +16,12 @@ pub enum Event<R> {
     Tick,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proposed {
     Applied,
     Refused(BadGroup),
-    /// The log did not take the change, or its outcome is unknown.
-    Failed,
+    /// The log did not take the change, or its outcome is unknown. The members get the reason.
+    Failed(String),
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use crate::action::{Action, Context, Event, Proposed};
 use crate::group::Group;
+use crate::join::OFFER_LASTS;
 use crate::message::{Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::HeartbeatResponse;
@@ -89,7 +90,8 @@ impl<R> Coordinator<R> {
                     Proposed::Refused(refusal) if code_of(refusal) == ErrorCode::GROUP_MAX_SIZE_REACHED => {
                         group.shrink(refusal, context);
                     }
-                    Proposed::Refused(_) | Proposed::Failed => start_anew(&mut group, context),
+                    Proposed::Refused(refusal) => start_anew(&mut group, &refusal.to_string(), context),
+                    Proposed::Failed(reason) => start_anew(&mut group, &reason, context),
                 }
             }
         }
@@ -104,7 +106,7 @@ impl<R> Coordinator<R> {
             self.groups.remove(context.name).unwrap_or_else(|| (Group::new(stored.clone(), context.now), 0));
         self.bytes -= bytes;
         if !group.is_proposing && group.stored != stored {
-            start_anew(&mut group, context);
+            start_anew(&mut group, "an earlier change has arrived late", context);
         }
         (group, bytes)
     }
@@ -126,8 +128,12 @@ fn stored<R>(context: &Context<'_, R>) -> Arc<Generation> {
     context.log.get(context.name).map(|group| group.generation.clone()).unwrap_or_default()
 }
 
-/// Treats the group as a new leader does.
-fn start_anew<R>(group: &mut Group<R>, context: &mut Context<'_, R>) {
-    group.abandon(context);
-    *group = Group::new(stored(context), context.now);
+/// Treats the group as a new leader does. But a new member may try again with its id, and so gets the same reason again.
+fn start_anew<R>(group: &mut Group<R>, reason: &str, context: &mut Context<'_, R>) {
+    let mut next = Group::new(stored(context), context.now);
+    let new_ids =
+        group.sessions.keys().filter(|id| group.stored.member(id).is_none() && next.stored.member(id).is_none());
+    next.offered_ids = new_ids.map(|id| (id.clone(), context.now + OFFER_LASTS)).collect();
+    group.abandon(&format!("the log does not take the change of the group: {reason}"), context);
+    *group = next;
 }

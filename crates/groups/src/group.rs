@@ -151,10 +151,10 @@ impl<R> Group<R> {
     }
 
     /// Answers all waiting requests, so that the members send them again.
-    pub fn abandon(&mut self, context: &mut Context<'_, R>) {
+    pub fn abandon(&mut self, reason: &str, context: &mut Context<'_, R>) {
         let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         while let Some(id) = self.sessions.keys().next().cloned() {
-            self.remove(&id, error, "the log does not take the change of the group now", context);
+            self.remove(&id, error, reason, context);
         }
         for (reply, _) in self.leaving.drain(..) {
             context.answer(Some(reply), || Response::Leave(LeaveGroupResponse { error, ..Default::default() }));

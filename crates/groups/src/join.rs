@@ -16,7 +16,7 @@ const PROTOCOLS_MAX: usize = 8;
 /// For a protocol, its type, and an instance id.
 const NAME_BYTES_MAX: usize = 249;
 /// A new member must join with its id within this time.
-const OFFER_LASTS: Duration = Duration::from_secs(10);
+pub(crate) const OFFER_LASTS: Duration = Duration::from_secs(10);
 /// More than an offered id takes in memory.
 const OFFER_BYTES: usize = 256;
 

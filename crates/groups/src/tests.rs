@@ -233,11 +233,24 @@ fn a_generation_that_is_applied_after_its_proposal_was_given_up_counts() {
     let mut cluster = Cluster::with(&["a"], None);
     cluster.join("b", true, None, "t");
     cluster.join("a", false, None, "t");
-    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed });
+    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("no answer".into()) });
     assert_eq!(cluster.answers["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     cluster.append();
     cluster.join("b", false, None, "t");
     assert_eq!(cluster.joined("b"), (2, 0));
+}
+
+#[test]
+fn a_new_member_learns_why_the_log_takes_no_generation_and_may_try_again_with_its_id() {
+    let mut cluster = Cluster::with(&[], None);
+    for is_new in [true, false] {
+        cluster.join("a", is_new, None, "t");
+        cluster.pass(FIRST_MEMBER_WAITS);
+        cluster.proposed.take().unwrap();
+        cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("the disk is full".into()) });
+        let Response::Join(refused) = &cluster.answers["a"] else { panic!() };
+        assert!(refused.error.is_retriable() && refused.protocol.ends_with("the disk is full"), "{refused:?}");
+    }
 }
 
 #[test]

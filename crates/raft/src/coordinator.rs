@@ -115,7 +115,7 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
         Ok(_) => Proposed::Applied,
         Err(error) => {
             tracing::debug!(group, %error, "cannot change the group; its members try again");
-            Proposed::Failed
+            Proposed::Failed(error.to_string())
         }
     };
     Event::Proposed { group, result }

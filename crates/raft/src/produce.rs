@@ -235,7 +235,8 @@ impl Node {
             None
         } else if is_relocation(command, &payload) {
             Some(self.disk_space().reserve_to_free(bytes).await.map_err(full)?)
-        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes }) = self.monitor().blocked_by_full_disks()
+        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes, .. }) =
+            self.monitor().blocked_by_full_disks()
         {
             // The records could not be committed, and a trim would wait behind them.
             return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });

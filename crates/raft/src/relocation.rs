@@ -109,6 +109,7 @@ impl Relocator {
         let Space { live_bytes, dead_bytes, oldest_end, needs } = self.repaired(space).await?;
         let is_short = dead_bytes > room.max(worth_min).max(live_bytes / LIVE_PER_DEAD_MAX);
         self.has_closed &= is_short;
+        let is_forced = is_forced || self.frees_a_follower(live_bytes, worth_min);
         let held_back =
             |obstacle, sizes: Vec<_>| Some(HeldBack { obstacle, dead_bytes, topics: largest(&state, sizes) });
         if !(is_short || is_forced || dead_bytes > dead_min.max(live_bytes)) {
@@ -130,7 +131,10 @@ impl Relocator {
         }
 
         let is_late = is_short || dead_bytes / 9 > dead_min.max(live_bytes) / 8;
-        let limits = self.limits(&state, live_bytes, needs.len(), is_late, (room_bytes - needed_bytes).min(room));
+        // On a full disk, a further copy of each small extent for each segment would take more space than it frees.
+        let spare_bytes =
+            if is_short { (room_bytes - needed_bytes) / 2 } else { (room_bytes - needed_bytes).min(room) };
+        let limits = self.limits(&state, live_bytes, needs.len(), is_late, spare_bytes);
         let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
         let planning = state.clone();
         let payloads = blocking(move || read(&reader, planning, needs, limits, begins_segment)).await;
@@ -165,6 +169,15 @@ impl Relocator {
         read
     }
 
+    /// A follower with a full disk gets no relocations. It frees its segments only when the leader's log begins after
+    /// their end, and then needs room for all live records. This is worth the work if it frees a quarter of its log.
+    fn frees_a_follower(&self, live_bytes: u64, worth_min: u64) -> bool {
+        let (members, full) = (self.node.monitor().status().members, self.node.peers().contact().full());
+        let first_index = self.node.log_store().reader().first_index();
+        let keeps_its_log = members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
+        keeps_its_log.filter_map(|it| full.get(&it.node_id)).any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_min)
+    }
+
     /// Whether a member catches up with the entries of the oldest segment. A purge would make it begin again.
     fn is_needed_by_a_member(&self, oldest_end: Option<u64>) -> bool {
         let (monitor, full) = (self.node.monitor(), self.node.peers().contact().full());
@@ -188,6 +201,7 @@ impl Relocator {
         let ahead = match is_crowded {
             true if share < 2 * MERGED_BYTES_MAX => 0,
             true => share,
+            false if is_late => share,
             false => share.min(config.log.segment_bytes_max / 4 / needs as u64),
         };
         Limits { step: if is_late { step_max } else { entry }, entry, ahead }

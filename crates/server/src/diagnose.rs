@@ -34,6 +34,7 @@ impl Service {
         let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         answer.findings.extend(self.held_back().map(held_back));
         {
+            let _turn = self.turn_for_all_offsets().await;
             let (groups, topics) = self.monitor().groups();
             answer.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()));
         }

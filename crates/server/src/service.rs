@@ -67,6 +67,8 @@ struct Shared {
     decompressions: Arc<Semaphore>,
     /// Has one permit, for the diagnosis that reads the node's files.
     diagnoses: Arc<Semaphore>,
+    /// Has one permit. See [`Service::turn_for_all_offsets`].
+    walks: Semaphore,
     #[cfg(feature = "http")]
     activity: crate::activity::Activity,
 }
@@ -102,6 +104,7 @@ impl Service {
             decoder: Decoder::default(),
             decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
             diagnoses: Arc::new(Semaphore::new(1)),
+            walks: Semaphore::new(1),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -236,6 +239,13 @@ impl Service {
 
     pub(crate) fn decompressions(&self) -> Arc<Semaphore> {
         self.shared.decompressions.clone()
+    }
+
+    /// A walk over the offsets of groups can take 30 ms. So such calls run one at a time, and other tasks in between.
+    pub(crate) async fn turn_for_all_offsets(&self) -> impl Sized {
+        let turn = self.shared.walks.acquire().await;
+        seedlog_runtime::yield_now().await;
+        turn
     }
 
     pub(crate) fn diagnoses(&self) -> Arc<Semaphore> {

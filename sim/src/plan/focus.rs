@@ -181,8 +181,9 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     }
 }
 
-/// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate. The machines lose
-/// power right after a purge, and start with a state that has not yet applied the relocation.
+/// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate. A follower
+/// crashes right after it has taken a snapshot, and starts without a leader and without the relocations. Then machines
+/// lose power right after a purge.
 fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
@@ -192,6 +193,15 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 8 << 10, 40);
     (workload.record_bytes_max, workload.backup_ms_mean) = (1 << 10, 2_000);
     plan.trouble_ms = FORMED_MS;
+    if plan.nodes > 1 {
+        let (point, cut_off) = (Point::StartRename, |for_ms| Fault::Isolate { way: Way::Both, clients: false, for_ms });
+        let crash =
+            Fault::CrashAtPoint { point, skip: 0, at: At::After, power_seed: None, within_ms: 1_700, down_ms: 1_800 };
+        // The first node leads.
+        plan.then(Target::Node(2), cut_off(2_500), 2_490);
+        plan.then(Target::Node(2), crash, 1_710);
+        plan.then(Target::Node(2), cut_off(3_300), 3_300);
+    }
     for _ in 0..3 {
         let (point, power_seed, node) = (Point::StartRename, Some(rng.random()), plan.any_node(rng));
         let loss = Fault::CrashAtPoint { point, skip: 0, at: At::After, power_seed, within_ms: 1_500, down_ms: 1 };

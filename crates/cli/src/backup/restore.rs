@@ -89,7 +89,8 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
 
     let Restored { cluster_id: old, topics, lacking, time_ms } = restored;
     if !lacking.is_empty() {
-        let why = "the cluster deleted a part of its log before a backup had it";
+        let why = "the cluster deleted a part of its log before a backup had it; \
+                   the backup may have older ones of these records for an earlier --until-time";
         report::warn(&format!("the restored log lacks records that the cluster had at that time: {why}"), &lacking);
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
         let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";

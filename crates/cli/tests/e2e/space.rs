@@ -1,6 +1,7 @@
 //! An operator can always free space, and refused batches hold none.
 
 use crate::cluster::within;
+use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must};
 use crate::preloaded::{Preloaded, compile, json_of, partition_of};
 use serde_json::{Value, json};
@@ -98,6 +99,24 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
     assert_eq!(json_of(leader, &["topic", "trim", "default", "1", "--yes"])["first_offset"], 1);
     std::fs::remove_file(mark(one)).unwrap();
     within(SOON, || (append() == 200 && one.curl("GET", "/readyz", "").status == 200).then_some(()));
+}
+
+#[test]
+fn a_full_follower_frees_its_log_when_the_busy_topic_is_trimmed_although_an_old_one_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), NEARLY_FULL, &["--segment-bytes-max=1MiB"]);
+    let [leader, full, _] = &cluster.nodes[..] else { unreachable!() };
+    let append = |topic: &str, bytes| must(&["produce", "-t", topic, "--addr", &leader.rpc], &vec![b'x'; bytes]);
+    let log_bytes = || Metrics::of(&full.http).map(|metrics| metrics.get("log_bytes"));
+    for _ in 0..10 {
+        append("old", 300_000);
+        append("default", 700_000);
+    }
+    within(SOON, || log_bytes().filter(|bytes| *bytes > 10e6));
+    std::fs::write(dir.path().join(full.pid().to_string()), "").unwrap();
+    within(SOON, || (append("old", 1), full.curl("GET", "/readyz", "").body.contains("DISK_FULL")).1.then_some(()));
+    json_of(leader, &["topic", "trim", "default", "10", "--yes"]);
+    within(SOON, || log_bytes().filter(|bytes| *bytes < 5e6));
 }
 
 #[test]

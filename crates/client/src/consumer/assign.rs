@@ -82,13 +82,17 @@ fn sticky<'a>(
     while std::mem::take(&mut has_moved) {
         let most = loads.iter().copied().max().unwrap_or(0);
         for load in (2..=most).rev() {
+            let mut left = loads.iter().filter(|it| **it == load).count();
             for (partition, owner) in &mut owners {
+                if left == 0 {
+                    break;
+                }
                 if loads[*owner] == load
                     && let other = least(partition.0, &loads)
                     && loads[other] + 2 <= load
                 {
                     (loads[*owner], loads[other]) = (load - 1, loads[other] + 1);
-                    (*owner, has_moved) = (other, true);
+                    (*owner, has_moved, left) = (other, true, left - 1);
                 }
             }
         }

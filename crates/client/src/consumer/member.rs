@@ -180,22 +180,24 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 }
 
 /// Finds where the new partitions start. A start that is no committed offset is committed before the first delivery, so
-/// that the next member does not choose a later one.
+/// that the next member does not choose a later one. [`Start::Latest`] is committed for all partitions at once. So a
+/// partition that has no offset later was added since, and all its records are new.
 async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
     if added.is_empty() {
         return Ok(Vec::new());
     }
     let (mut starts, mut positions) = (Vec::new(), Vec::new());
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
-    for found in partitions.into_iter().filter(|found| added.binary_search(&found.partition).is_ok()) {
+    let starts_at_end = start == Start::Latest && partitions.iter().all(|found| found.offset.is_none());
+    let (own, others): (Vec<_>, Vec<_>) =
+        partitions.into_iter().partition(|it| added.binary_search(&it.partition).is_ok());
+    for found in own {
         let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = found;
         let processed = match committed.map_or(start, Start::Offset) {
             Start::Offset(offset) if committed.is_some() => offset,
             Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
-            Start::Earliest => first_offset,
-            // All records of an added partition came after the consumer.
-            Start::Latest if partition as usize >= shared.first_partitions => first_offset,
-            Start::Latest => next_offset,
+            Start::Latest if starts_at_end => next_offset,
+            Start::Earliest | Start::Latest => first_offset,
             start @ Start::Time(_) => {
                 let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
                 match shared.cluster.partition(partition).fetch(fetch).await {
@@ -208,5 +210,6 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
         positions.push((partition, Position { processed, committed }));
     }
     shared.progress.send_modify(|progress| progress.partitions.extend(positions));
-    shared.commit_once().await.1.map(|()| starts)
+    let ends = others.iter().filter(|_| starts_at_end).map(|it| (it.partition, it.next_offset));
+    shared.commit_with(ends.collect()).await.1.map(|()| starts)
 }

@@ -79,7 +79,6 @@ impl Consumer {
         let shared = Arc::new(Shared {
             cluster: cluster.clone(),
             group: group.to_owned(),
-            first_partitions: topic.partitions.len(),
             progress: watch::channel(Default::default()).0,
             session_end: watch::channel(None).0,
             committing: Default::default(),

@@ -12,8 +12,6 @@ pub struct Shared {
     /// Has the id of the topic.
     pub cluster: Cluster,
     pub group: String,
-    /// How many partitions the topic had when the consumer began.
-    pub first_partitions: usize,
     pub progress: watch::Sender<Progress>,
     /// Until when the group certainly counts this member. Later, another member may have its partitions.
     pub session_end: watch::Sender<Option<Instant>>,
@@ -59,11 +57,20 @@ impl Shared {
 
     /// Returns also the generation that the commit named.
     pub async fn commit_once(&self) -> (i32, Result<(), Error>) {
+        self.commit_with(Vec::new()).await
+    }
+
+    /// As [`Shared::commit_once`], with offsets for the partitions of other members.
+    pub async fn commit_with(&self, others: Vec<(u32, u64)>) -> (i32, Result<(), Error>) {
         let _turn = self.committing.lock().await;
         let (member_id, generation, offsets) = {
             let Progress { member_id, generation, partitions, .. } = &*self.progress.borrow();
             let changed = partitions.iter().filter(|(_, it)| it.committed != Some(it.processed));
-            (member_id.clone(), *generation, changed.map(|(number, it)| (*number, it.processed)).collect::<Vec<_>>())
+            (
+                member_id.clone(),
+                *generation,
+                changed.map(|(number, it)| (*number, it.processed)).chain(others).collect::<Vec<_>>(),
+            )
         };
         if offsets.is_empty() {
             return (generation, Ok(()));

@@ -201,7 +201,10 @@ impl Groups {
             group.rebalances_ms.push(now.time_ms);
             group.rebalances_ms.drain(..group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT));
         }
-        (group.generation, group.topics_end) = (next.into(), topics.next_id());
+        if (next.number, next.is_assigned) != (current.number, current.is_assigned) {
+            group.topics_end = topics.next_id();
+        }
+        group.generation = next.into();
         let freed = group.release(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())

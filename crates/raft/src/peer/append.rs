@@ -44,7 +44,9 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
     let answers = results.map(move |result| {
         window.release();
         let no_space = stopped.disk_space().shortage().map(|(Full { wanted_bytes, free_bytes, reserve_bytes }, _)| {
-            v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes }
+            let reader = stopped.log_store().reader();
+            let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
+            v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
         });
         match result {
             Ok(result) => Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, ..wire::appended(&result) }),

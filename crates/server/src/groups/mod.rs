@@ -101,6 +101,7 @@ impl Service {
     /// If the caller has no permission at all, or if there is no leader.
     pub async fn list_groups(&self, request: ListGroupsRequest) -> Result<ListGroupsResponse, ApiError> {
         self.confirm().await?;
+        let _turn = self.turn_for_all_offsets().await;
         let (groups, topics) = self.monitor().groups();
         let (mut list, mut bytes) = (ListGroupsResponse::default(), 0);
         for (name, group) in groups.iter().filter(|(name, _)| *name > &*request.after && self.may_see_group(name)) {
@@ -122,6 +123,7 @@ impl Service {
         let opened = self.open_group(&TO_DESCRIBE_A_GROUP, &name)?;
         self.confirm().await?;
         let waits = opened.waits_for_joins().await;
+        let _turn = self.turn_for_all_offsets().await;
         let (groups, topics) = self.monitor().groups();
         let group =
             groups.get(&name).map(|group| shown::group(&name, group, &topics, true, |topic| self.may_see(topic)));

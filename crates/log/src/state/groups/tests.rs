@@ -74,7 +74,8 @@ fn a_member_commits_nothing_for_a_topic_that_is_newer_than_its_assignment() {
     let mut log = Log::new();
     log.begin("g", 1, &["a1"], 0).and_then(|()| log.assign(1)).unwrap();
     log.1.create("namesake", TopicChange::default()).unwrap();
-    assert_eq!(log.commit("g", by(1, "a1"), 2, 100), Err(BadGroup::NewTopic.into()));
+    log.change("g", GroupChange::ReplaceMember { generation: 1, old_id: "a1".into(), member: member("a2") }).unwrap();
+    assert_eq!(log.commit("g", by(1, "a2"), 2, 100), Err(BadGroup::NewTopic.into()));
     log.begin("g", 2, &["a1"], 0).and_then(|()| log.assign(2)).unwrap();
     assert_eq!(log.commit("g", by(2, "a1"), 2, 0), Ok(()));
 }
