@@ -43,11 +43,13 @@ pub async fn run(args: LogLevel, format: Output) -> Result<ExitCode, Failure> {
     let mut asked = vec![(addr.clone(), client)];
     if all {
         let dialer = connection.tls.dialer()?;
+        let cluster_id = connect::own_of(&members).map(|own| own.cluster_id.clone());
         let members = status::all(members, &dialer).await;
         asked = Vec::new();
         for member in members.iter().filter(|member| member.is_member()) {
             let (addr, options) = (&member.listed.rpc_addr, Options { dialer: dialer.clone(), ..Options::default() });
-            asked.push((addr.clone(), Client::connect_with(addr, options).map_err(Failure::new)?));
+            let client = Client::connect_with(addr, options).map_err(Failure::new)?;
+            asked.push((addr.clone(), client.of_cluster(cluster_id.as_deref())));
         }
     }
     let answers = join_all(asked.iter().map(|(_, client)| client.set_log_levels(&levels))).await;

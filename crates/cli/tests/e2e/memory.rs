@@ -146,8 +146,13 @@ async fn small_requests_for_all_topics_count_these_topics() {
         client.topic(&format!("{number:0249}")).create_topic(Default::default()).await.unwrap();
     }
     // Metadata of version 1 without a client id, for all topics.
-    let _held = hold(&small.node.rpc, 500, b"\0\0\0\x0e\0\x03\0\x01\0\0\0\0\xff\xff\xff\xff\xff\xff");
-    small.holds_after(1.0, "memory_connections_total");
+    let held = hold(&small.node.rpc, 500, b"\0\0\0\x0e\0\x03\0\x01\0\0\0\0\xff\xff\xff\xff\xff\xff");
+    // The node answers each connection, or closes it. Meanwhile it may also close one that asks for the large metrics.
+    held.iter().for_each(|socket| drop(socket.peek(&mut [0])));
+    drop(held);
+    within(SOON, || (small.node.curl("GET", "/readyz", "").status == 200).then_some(()));
+    let peak = sample(small.node.pid()).peak;
+    assert!(peak < 192.0, "{peak} MiB");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -64,7 +64,12 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
     };
     let error = opened.await.map_or_else(|error| handler.code(error.of_coordinator()), |()| ErrorCode::NONE);
     let asked = match request.topics {
-        None if error == ErrorCode::NONE => all_partitions(handler, &request.group),
+        None if error == ErrorCode::NONE => {
+            let all = all_partitions(handler, &request.group);
+            // The request has no elements that were counted for these topics.
+            handler.count(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum()).await;
+            all
+        }
         asked => asked.unwrap_or_default(),
     };
     let mut response = OffsetFetchResponse { error, ..OffsetFetchResponse::default() };
