@@ -10,6 +10,7 @@ use seedlog_auth::Action;
 use seedlog_log::{Append, Conditions, Refusal, TopicId};
 use seedlog_raft::{ProduceError, Produced, Topic};
 use seedlog_records::{Batch, Compression, HEADER_BYTES, ProducerSequence};
+use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{blocking, clock};
 
 /// A valid request.
@@ -19,6 +20,8 @@ pub(crate) struct Write<'a> {
     topic_id: Option<TopicId>,
     partition: Option<u32>,
     pub append: Append,
+    /// An empty record has two bytes in a request, and about 16 in the batch. Nothing else counts the difference.
+    _growth: Charge,
 }
 
 impl Service {
@@ -67,9 +70,10 @@ impl Service {
         if mirror {
             self.open(Action::Admin, opened.name())?;
         }
+        let _growth = self.caller().account.charge(16 * request.records.len());
         let append = unchecked(request)?;
         let append = Append { batch: self.examine(append.batch, check).await?, ..append };
-        Ok(Write { service: self, opened, topic_id, partition, append })
+        Ok(Write { service: self, opened, topic_id, partition, append, _growth })
     }
 
     /// Lets `read` go through the records. A small compressed batch can take milliseconds, so it does not use the

@@ -52,6 +52,9 @@ impl Service {
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
         let CommitOffsetsRequest { group: name, topics, member_id, generation, mirror } = request;
         let group = self.open_group(&[Action::Consume], &name)?;
+        // An empty element has two bytes in the request, and the call may wait for the leader with all of them.
+        let elements = topics.capacity() + topics.iter().map(|topic| topic.partitions.capacity()).sum::<usize>();
+        let _charge = self.caller().account.charge(elements * size_of::<TopicOffsets>());
         let by = match (member_id.len(), mirror) {
             (0, false) => Committer::NonMember,
             (0, true) => Committer::Mirror,
