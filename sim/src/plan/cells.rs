@@ -10,8 +10,9 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 60] = [
+const RARE: [&str; 61] = [
     "relocated",
+    "runs_that_relocate",
     "old_topic_relocated",
     "member_died",
     "member_left",

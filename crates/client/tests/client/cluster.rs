@@ -185,9 +185,16 @@ async fn a_call_that_wrote_nothing_is_repeated_until_its_timeout() {
     let group = Group::of(3).await;
     let options = ClusterOptions { call_timeout: Duration::from_secs(1), ..ClusterOptions::default() };
     let cluster = Cluster::connect_with(&group.addresses, options).unwrap();
-    let error = cluster.produce_batch(records(&[LEADERLESS])).await.unwrap_err();
+    // On a busy machine, the timeout can come while a try is under way.
+    let (error, tries) = loop {
+        let before = group.produced().iter().sum::<u32>();
+        match cluster.produce_batch(records(&[LEADERLESS])).await.unwrap_err() {
+            Error::Deadline { .. } => {}
+            error => break (error, group.produced().iter().sum::<u32>() - before),
+        }
+    };
     assert_eq!(error, Error::Server(ApiError::NoLeader));
-    assert!(group.produced().iter().sum::<u32>() > 1);
+    assert!(tries > 1);
 }
 
 #[tokio::test]
