@@ -322,8 +322,6 @@ impl Site {
             NetSim::current().update_config(|net| configure(&plan.network, net));
         }
         if let (false, Some(seed)) = (world.complained(), plan.last_rot_seed) {
-            // Long enough for the node to seal its last batch.
-            supervisor.settle(Duration::from_secs(1)).await;
             match supervisor.rot(seed, CONVERGE).await {
                 (_, Rotten::Refuses) => {}
                 (rotten, Rotten::Serves) => {

@@ -321,6 +321,7 @@ mod tests {
             rpc_addr: String::new(),
             voter: *voter,
             level: FeatureLevel::FIRST,
+            is_being_promoted: false,
             matched_index: Some(100),
         });
         let status = Status {

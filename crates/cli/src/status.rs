@@ -21,10 +21,10 @@ const NODES_ANSWER_WITHIN: Duration = Duration::from_millis(2300);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first line says whether the cluster is well: one node leads, and all members answer and are ready. The exit
-code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether one server answers. If this machine
-reaches only the server at --addr, as through a forwarded port, the command cannot tell whether the other
-members are ready; the exit code is then 0 if gossip hears them.
+The first line says whether the cluster is well: one node leads, all members answer and are ready, and none has a
+full disk or a damaged log. The exit code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether
+one server answers. If this machine reaches only the server at --addr, as through a forwarded port, the command
+cannot tell whether the other members are ready; the exit code is then 0 if gossip hears them.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
            a node that the cluster knows by gossip only, for example because the node was removed
@@ -103,11 +103,12 @@ fn verdict(members: &[Member]) -> (bool, String) {
     let unready = members.iter().filter(|member| !member.is_ready() && !member.is_only_out_of_reach());
     let is_foreign = |id: &String| !id.is_empty() && members.first().is_some_and(|own| own.listed.cluster_id != *id);
     let foreign = others.iter().filter(|other| other.is_alive() && is_foreign(&other.listed.cluster_id));
-    let full =
-        members.iter().filter(|member| member.is_ready() && member.own.as_ref().is_ok_and(|own| own.disk_is_full));
+    let of_ready = members.iter().filter(|member| member.is_ready()).flat_map(|member| {
+        member.own.iter().flat_map(|own| &own.problems).map(|problem| format!(" {}: {problem}.", member.shown()))
+    });
     let problems: String = unready
         .map(|member| format!(" {}: {}.", member.shown(), member.state()))
-        .chain(full.map(|member| format!(" {}: the disk is full.", member.shown())))
+        .chain(of_ready)
         .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
         .collect();
     if leader.is_some() && problems.is_empty() {

@@ -54,6 +54,15 @@ fn not_checked(dir: &Path, why: impl Display) -> Failure {
 fn compare(root: &Path, other: PathBuf) -> Result<(PathBuf, Comparison), Failure> {
     let disk = RealDisk::new();
     let _locks = (lock(&disk, root)?, lock(&disk, &other)?);
+    let cluster_of = |dir: &Path| match DataDir::read_identity(&disk, dir) {
+        Ok(identity) => Ok(identity.unwrap_or_default().cluster_id),
+        Err(error) => Err(not_checked(dir, error)),
+    };
+    let (own, theirs) = (cluster_of(root)?, cluster_of(&other)?);
+    if own != theirs {
+        let why = format!("it belongs to the cluster {theirs:032x}, and {} to {own:032x}", root.display());
+        return Err(not_checked(&other, why));
+    }
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let comparison = seedlog_log::compare(&disk, &DataDir::group_dir_of(root), &DataDir::group_dir_of(&other));
     let comparison = comparison.map_err(|error| not_checked(&other, error))?;

@@ -105,16 +105,24 @@ pub(crate) fn start_after(
 
 impl Writer {
     /// Takes the segments that contain only entries up to `upto_index` out of the log, but never the active one. Returns
-    /// their files.
+    /// their files. Seals the last batch first.
     ///
     /// # Errors
     /// See [`Writer`].
+    ///
+    /// # Panics
+    /// If the last batch is not synced.
     pub fn purge(&mut self, upto_index: u64) -> Result<PurgedFiles, WriteError> {
         self.guard(|writer| {
             let table = writer.segments.table();
             let freed = table.segments[1..].iter().take_while(|next| next.first_index <= upto_index + 1).count();
             if freed == 0 {
                 return Ok(writer.purged(Vec::new()));
+            }
+            // The last batch may have the only other copy of these records, or the trim that deletes them. Without its
+            // seal, a start would take damage in it for a torn tail, and go on without the records.
+            if writer.unsealed {
+                writer.seal()?;
             }
             let files_of = |segment: &SegmentInfo| {
                 ["closed", "state", "index", "store"].map(|of| path(&writer.dir, segment.first_index, of))

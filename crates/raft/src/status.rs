@@ -45,6 +45,9 @@ pub struct Member {
     /// The latest address that this node knows.
     pub rpc_addr: String,
     pub voter: bool,
+    /// The member is a voter only in the target of a half-finished change of voters. So its vote does not make up for
+    /// the loss of an old voter yet.
+    pub is_being_promoted: bool,
     /// The newest feature level that the member supports, as it last reported.
     pub level: FeatureLevel,
     /// The last index at which this member's log matches the leader's. Only the leader knows it, and not for itself.
@@ -70,6 +73,7 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, applied: Applied, addresses: &A
         name: peer.name.clone(),
         rpc_addr: addresses.of(*id, &peer.rpc_addr),
         voter: membership.voter_ids().any(|voter| voter == *id),
+        is_being_promoted: matches!(&membership.get_joint_config()[..], [from, to] if !from.contains(id) && to.contains(id)),
         level: peer.level,
         matched_index: matched(id),
     });

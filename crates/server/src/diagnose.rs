@@ -103,6 +103,13 @@ fn findings(node: &Monitor) -> Vec<Finding> {
     found
 }
 
+/// The certain findings that do not keep the node from being ready.
+pub(crate) fn problems(node: &Monitor) -> Vec<String> {
+    let is_problem = |it: &Finding| it.certainty() == Certainty::Certain && it.reason != "NOT_READY";
+    let full = node.is_disk_full().then(|| "the disk is full".to_owned());
+    full.into_iter().chain(findings(node).into_iter().filter(is_problem).map(|it| it.what)).collect()
+}
+
 fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
     finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
 }

@@ -31,7 +31,7 @@ impl Service {
         for server in &mut servers {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
-                server.disk_is_full = self.monitor().is_disk_full();
+                server.problems = crate::diagnose::problems(self.monitor());
                 server.held_back = self.held_back();
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);
@@ -121,7 +121,7 @@ fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
         }
     };
     let members = status.members.iter().map(|member| {
-        let role = match member.voter {
+        let role = match member.voter && !member.is_being_promoted {
             _ if status.leader_id == Some(member.node_id) => Role::Leader,
             true => Role::Voter,
             false => Role::Learner,
@@ -142,12 +142,15 @@ mod tests {
     use seedlog_log::FeatureLevel;
     use seedlog_raft::Member;
 
+    const PROMOTED: u64 = 4;
+
     fn all(leader_id: Option<u64>, members: &[(u64, bool)]) -> Vec<Server> {
         let members = members.iter().map(|(node_id, voter)| Member {
             node_id: *node_id,
             name: format!("name-{node_id}"),
             rpc_addr: format!("member-{node_id}:1"),
             voter: *voter,
+            is_being_promoted: *node_id == PROMOTED,
             level: FeatureLevel::FIRST,
             matched_index: (leader_id == Some(2) && *node_id != 2).then_some(8),
         });
@@ -200,6 +203,11 @@ mod tests {
     fn a_node_that_knows_no_members_yet_lists_itself_without_a_role() {
         assert_eq!(listed(None, &[]), [(2, Role::Unspecified, true)]);
         assert_eq!(listed(None, &[(1, true)]), [(2, Role::Unspecified, true), (1, Role::Voter, false)]);
+    }
+
+    #[test]
+    fn a_node_is_a_learner_until_its_promotion_is_finished() {
+        assert_eq!(listed(Some(2), &[(2, true), (PROMOTED, true)])[1], (PROMOTED, Role::Learner, false));
     }
 
     #[test]

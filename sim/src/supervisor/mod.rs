@@ -316,6 +316,11 @@ impl Supervisor {
     /// it did.
     pub async fn rot(&mut self, seed: u64, within: Duration) -> (u32, Rotten) {
         let at = if self.nodes.len() > 1 { seed as usize / 7 % self.nodes.len() } else { 0 };
+        // Damage in a batch without a seal looks like a torn tail. A node seals its last batch after 100 ms.
+        let (mut operations, end_ns) = (None, now_ns() + within.as_nanos() as u64);
+        while operations.replace(self.nodes[at].machine.disk.operations()) != operations && now_ns() < end_ns {
+            self.settle(Duration::from_millis(250)).await;
+        }
         self.crash(at, None);
         let machine = &self.nodes[at].machine;
         let mut files = machine.disk.paths();

@@ -146,11 +146,13 @@ pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
     let Found { addr, client, .. } = connect::server(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
     let group = client.describe_group(&args.name).await.map_err(failed)?;
-    let chosen = show::partitions(&group).filter(|(topic, _)| args.topic.as_ref().is_none_or(|it| *it == topic.name));
-    let offsets = counted(chosen.filter(|(_, it)| it.offset.is_some()).count() as u64, "committed offset");
+    let offsets = |count| counted(count, "committed offset");
     let what = match &args.topic {
-        Some(topic) => format!("{offsets} of the group {:?} in {topic:?}", group.name),
-        None => format!("the group {:?} and its {offsets}", group.name),
+        Some(topic) => {
+            let chosen = show::partitions(&group).filter(|(of, it)| of.name == *topic && it.offset.is_some());
+            format!("{} of the group {:?} in {topic:?}", offsets(chosen.count() as u64), group.name)
+        }
+        None => format!("the group {:?} and its {}", group.name, offsets(group.offsets.into())),
     };
     if !group.members.is_empty() {
         let members = counted(group.members.len() as u64, "member");

@@ -103,6 +103,10 @@ fn files_of_another_node_are_not_taken_for_this_ones() {
     let verify = run(&["node", "verify", data.to_str().unwrap()], b"");
     assert_eq!(verify.status.code(), Some(1), "{}", text(&verify.stdout));
     assert!(text(&verify.stdout).contains("it belongs to another node"), "{}", text(&verify.stdout));
+    let [one, other] = ["other-0", "other-1"].map(|name| dir.path().join(name).display().to_string());
+    let compared = run(&["node", "verify", &one, "--compare", &other], b"");
+    assert_eq!(compared.status.code(), Some(2), "{}", text(&compared.stdout));
+    assert!(text(&compared.stderr).contains("it belongs to the cluster "), "{}", text(&compared.stderr));
     // The complete directory belongs to one node and may be moved.
     let (whole, moved) = (dir.path().join("other-0"), dir.path().join("moved"));
     std::fs::rename(whole, &moved).unwrap();

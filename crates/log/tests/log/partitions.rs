@@ -158,6 +158,21 @@ fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_th
 }
 
 #[test]
+fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
+    let (disk, mut log) = two_topics();
+    write(&mut log, Kind::Records, Append { partition: THIN, ..vec!["the only copy".into()].into() }.encode());
+    let until = log.reader.next_index();
+    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    relocate(&mut log, until, 1 << 20);
+    let store = stores(&disk).pop().unwrap();
+    let position = crate::common::position_of(&disk, &store, "the only copy");
+    disk.crash_process();
+    disk.corrupt(&store, position, 1);
+    assert!(matches!(reopen(&disk, &config()), Err(seedlog_log::OpenError::Damaged(_))));
+}
+
+#[test]
 fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
     let (disk, mut log) = two_topics();
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());

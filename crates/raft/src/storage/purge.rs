@@ -1,7 +1,4 @@
 //! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
-//!
-//! A gap: the purge does not wait for the seal of the last relocation. If this write batch is damaged and the node
-//! crashes within 100 ms, the next start takes it for a torn tail, and a single node loses the relocated records.
 
 use crate::storage::applied::{Applied, Progress};
 use crate::storage::log_store::LogStore;

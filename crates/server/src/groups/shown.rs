@@ -37,6 +37,7 @@ pub fn group(
         strategy: generation.protocol.clone(),
         members: members.collect(),
         topics: by_topic(topics, partitions, may_see, partition),
+        offsets: group.offsets.len() as u32,
     }
 }
 

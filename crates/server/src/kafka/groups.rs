@@ -15,8 +15,8 @@ use seedlog_log::Generation;
 use std::sync::Arc;
 
 /// Admin clients ask each broker, and some of them do not remove repeats. So only the coordinator lists the groups.
-pub async fn list(handler: &Handler, _: ListGroupsRequest) -> ListGroupsResponse {
-    let service = &handler.service;
+pub async fn list(handler: &mut Handler, _: ListGroupsRequest) -> ListGroupsResponse {
+    let service = &handler.service.clone();
     match handler.confirm().await {
         Err(error) if error.code.is_retriable() => {
             let error = handler.code(error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE));
@@ -25,6 +25,8 @@ pub async fn list(handler: &Handler, _: ListGroupsRequest) -> ListGroupsResponse
         _ if !super::brokers::is_coordinator(service) => ListGroupsResponse::default(),
         _ => {
             let (groups, _) = service.monitor().groups();
+            let bytes = groups.iter().map(|(name, group)| name.len() + group.generation.protocol_type.len());
+            handler.count(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 4).sum()).await;
             let listed = groups.iter().filter(|(name, _)| service.may_see_group(name)).map(|(name, group)| {
                 ListedGroup { name: name.to_owned(), protocol_type: group.generation.protocol_type.clone() }
             });
