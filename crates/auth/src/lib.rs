@@ -8,14 +8,14 @@
 //!               model.conf, policy.csv: read at the start and after each change
 //! ```
 //!
-//! The files have casbin's format. This crate knows neither gRPC nor TLS: the server asks it once for each call.
+//! The crate `casbin` reads the model and decides. This crate knows neither gRPC nor TLS: the server asks it once for each call.
 
 mod acl;
 mod action;
 mod decisions;
 mod files;
+mod functions;
 mod identity;
-mod matcher;
 mod model;
 mod object;
 mod rules;

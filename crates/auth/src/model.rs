@@ -1,7 +1,12 @@
-//! [`Model`]: a model file in casbin's format.
+//! [`Model`]: casbin's model, checked and extended.
+//!
+//! casbin finds most mistakes in a model only when a call reaches them, and panics on some. So this file looks for them
+//! first.
 
-use crate::matcher::{Matcher, Names};
-use std::collections::BTreeMap;
+use crate::functions::{FUNCTIONS, add_pattern};
+use casbin::{DefaultModel, Model as _};
+use futures_util::FutureExt as _;
+use regex::Regex;
 
 /// The model of the book, which compares subject, object and action with each rule of the policy.
 pub const MODEL: &str = "\
@@ -22,83 +27,92 @@ e = some(where (p.eft == allow))
 m = r.sub == p.sub && r.obj == p.obj && r.act == p.act
 ";
 
-pub struct Model {
-    /// The values of a rule, perhaps with `eft`.
-    pub rule: Names,
-    pub has_roles: bool,
-    pub effect: Effect,
-    pub matcher: Matcher,
-}
-
-/// How the rules that apply to a call decide together. A rule allows, unless its value `eft` is `deny`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
-    SomeAllows,
-    NoneDenies,
-    SomeAllowsAndNoneDenies,
-    /// The first rule that applies.
-    First,
-}
-
-/// Without spaces.
-const EFFECTS: [(&str, Effect); 4] = [
-    ("some(where(p.eft==allow))", Effect::SomeAllows),
-    ("!some(where(p.eft==deny))", Effect::NoneDenies),
-    ("some(where(p.eft==allow))&&!some(where(p.eft==deny))", Effect::SomeAllowsAndNoneDenies),
-    ("priority(p.eft)||deny", Effect::First),
+/// As casbin stores them.
+const EFFECTS: [&str; 4] = [
+    "some(where (p_eft == allow))",
+    "some(where (p_eft == allow)) && !some(where (p_eft == deny))",
+    "priority(p_eft) || deny",
+    ALLOWS_BY_DEFAULT,
 ];
+const ALLOWS_BY_DEFAULT: &str = "!some(where (p_eft == deny))";
+
+pub struct Model {
+    /// A request has a fourth value: whether it asks for any topic.
+    pub casbin: DefaultModel,
+    /// The names of a rule's values.
+    pub names: Vec<String>,
+    pub has_roles: bool,
+    /// The positions of a rule's values that must be an action, and that must be a regular expression.
+    pub actions: Vec<usize>,
+    pub patterns: Vec<usize>,
+    /// Only the rules with the caller as their first value can allow a call.
+    pub is_by_subject: bool,
+}
 
 impl Model {
     /// # Errors
     /// What is missing, wrong or not supported.
     pub fn parse(text: &str) -> Result<Model, String> {
-        let definitions = definitions(text)?;
-        let get = |section: &str, key: &str| {
-            let found = definitions.get(&(section.to_owned(), key.to_owned())).filter(|value| !value.is_empty());
+        let mut casbin = at_once(DefaultModel::from_str(text))?;
+        let get = |key: &str, section: &str| {
+            let found = casbin.get_model().get(key).and_then(|all| all.get(key)).cloned();
             found.ok_or_else(|| format!("it has no `{key} = ..` in a section [{section}]"))
         };
-        let names = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect::<Names>();
-        let call = names(get("request_definition", "r")?);
-        if call.len() != 3 {
-            return Err(format!("`r` has {} values, and it must have 3: subject, object and action", call.len()));
-        }
-        let rule = names(get("policy_definition", "p")?);
-        let effect = get("policy_effect", "e")?;
-        let plain: String = effect.split_whitespace().collect();
-        let known = EFFECTS.iter().find(|(text, _)| *text == plain);
-        let (_, effect) = known.ok_or_else(|| format!("casbin has no effect `{effect}`"))?;
-        let matcher = Matcher::parse(get("matchers", "m")?, &call, &rule)?;
-        let has_roles = match get("role_definition", "g") {
-            Ok(roles) if names(roles) == ["_", "_"] => true,
-            Ok(roles) => return Err(format!("seedlog supports only roles without domains, `g = _, _`, not `{roles}`")),
-            Err(_) => false,
+        let (request, rule) = (get("r", "request_definition")?, get("p", "policy_definition")?.tokens);
+        let (effect, matcher) = (get("e", "policy_effect")?.value, get("m", "matchers")?.value);
+        let roles = get("g", "role_definition").ok().map(|roles| roles.value);
+        let [subject, object, action] = &request.tokens[..] else {
+            return Err(format!("`r` is `{}`, and it must have 3 values: subject, object and action", request.value));
         };
-        let mut calls_g = false;
-        matcher.each(&mut |part| calls_g |= matches!(part, Matcher::HasRole(..)));
-        if calls_g && !has_roles {
-            return Err(
-                "the matcher calls `g`, and the model has no `g = _, _` in a section [role_definition]".to_owned()
-            );
+        if !EFFECTS.contains(&&*effect) {
+            return Err(format!("casbin has no effect `{effect}`, expected one of {EFFECTS:?}").replace("p_", "p."));
         }
-        Ok(Model { rule, has_roles, effect: *effect, matcher })
+        if let Some(roles) = roles.as_ref().filter(|roles| roles.replace(' ', "") != "_,_") {
+            return Err(format!("seedlog supports only roles without domains, `g = _, _`, not `{roles}`"));
+        }
+        // casbin takes a text in single quotes for one character.
+        let matcher = pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(&matcher, |text: &regex::Captures<'_>| {
+            text.get(2).map_or_else(|| text[0].to_owned(), |inner| format!("{:?}", inner.as_str()))
+        });
+        let functions = FUNCTIONS.iter().map(|(name, _)| *name).chain(roles.as_ref().map(|_| "g"));
+        let known: Vec<&str> = request.tokens.iter().chain(&rule).map(String::as_str).chain(functions).collect();
+        let is_unknown = |word: &&str| !word.starts_with('"') && !known.contains(word);
+        if let Some(word) = pattern(r#""[^"]*"|[\w.]+"#).find_iter(&matcher).map(|it| it.as_str()).find(is_unknown) {
+            let why = format!("the matcher has `{word}`, expected one of {}", known.join(", "));
+            return Err(pattern(r"\b([rp])_").replace_all(&why, "$1.").into_owned());
+        }
+        for text in pattern(r#"regexMatch\([^,]*,\s*"([^"]*)""#).captures_iter(&matcher) {
+            add_pattern(&text[1].replace(r"\\", r"\"))?;
+        }
+
+        let in_rule = |place: &str| {
+            let is_there = |at: &usize| pattern(&place.replace('@', &regex::escape(&rule[*at]))).is_match(&matcher);
+            (0..rule.len()).filter(is_there).collect::<Vec<_>>()
+        };
+        let [subject, object, action] = [subject, object, action].map(|name| regex::escape(name));
+        let actions = in_rule(&format!(r"{action}\s*==\s*@\b|@\s*==\s*{action}\b"));
+        let patterns = in_rule(r"regexMatch\([^,]*,\s*@\b");
+        let is_by_subject = roles.is_none()
+            && effect != ALLOWS_BY_DEFAULT
+            && in_rule(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
+
+        // A rule for `*` holds for each object, and each rule that allows something holds for any topic.
+        let any = if rule.iter().any(|name| name == "p_eft") { r#"r_any && p_eft != "deny""# } else { "r_any" };
+        let equal = pattern(&format!(r"{object}\s*==\s*(p_\w+)|(p_\w+)\s*==\s*{object}\b"));
+        let matcher = equal.replace_all(&matcher, format!(r#"($0 || $1$2 == "*" || {any})"#));
+        let matcher = pattern(&format!(r"\w+\(\s*{object}\s*,[^)]*\)")).replace_all(&matcher, format!("($0 || {any})"));
+        casbin.add_def("r", "r", &format!("{}, any", request.value));
+        casbin.add_def("m", "m", &matcher);
+        let names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
+        Ok(Model { casbin, names, has_roles: roles.is_some(), actions, patterns, is_by_subject })
     }
 }
 
-/// By section and key. A line that ends in `\` continues on the next one.
-fn definitions(text: &str) -> Result<BTreeMap<(String, String), String>, String> {
-    let (mut definitions, mut section) = (BTreeMap::new(), String::new());
-    let joined = text.replace("\r\n", "\n").replace("\\\n", " ");
-    for line in joined.lines() {
-        let line = line.split('#').next().unwrap_or_default().trim();
-        if line.is_empty() || line.starts_with(';') {
-            continue;
-        }
-        if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-            section = name.to_owned();
-            continue;
-        }
-        let (key, value) = line.split_once('=').ok_or_else(|| format!("the line `{line}` is no definition"))?;
-        definitions.insert((section.clone(), key.trim().to_owned()), value.trim().to_owned());
-    }
-    Ok(definitions)
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("names are escaped")
+}
+
+/// The result of a function of casbin, which is async only because it could read files.
+pub fn at_once<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
+    result.now_or_never().expect("it reads no file").map_err(|error| error.to_string())
 }

@@ -1,13 +1,12 @@
-//! [`Rules`]: a model and a policy in casbin's format.
+//! [`Rules`]: a model and a policy, and casbin's decisions about them.
 //!
-//! seedlog reads the files itself, because the crate casbin needs a script engine, panics on some mistakes in a policy,
-//! and ignores others.
+//! This file reads the lines of the policy itself, because casbin ignores a line that it does not understand.
 
 use crate::action::Action;
-use crate::matcher::{ACTION, Facts, Matcher, Roles, Value};
-use crate::model::{Effect, Model};
+use crate::functions::{FUNCTIONS, add_pattern};
+use crate::model::{Model, at_once};
 use crate::object::{ANY_TOPIC, CLUSTER};
-use regex::Regex;
+use casbin::{CoreApi as _, DefaultModel, Enforcer, Model as _, NullAdapter};
 use std::collections::BTreeMap;
 
 /// Why a model or a policy cannot be used.
@@ -22,86 +21,63 @@ pub enum BadPolicy {
 }
 
 pub struct Rules {
-    model: Model,
-    rules: Vec<Vec<String>>,
-    roles: Roles,
-    patterns: BTreeMap<String, Regex>,
+    /// casbin tries each rule for each decision. So each subject has its own enforcer, if the model allows that.
+    /// Otherwise there is one, with the empty key.
+    enforcers: BTreeMap<String, Enforcer>,
+    is_by_subject: bool,
 }
 
 impl Rules {
     pub fn read(model: &str, policy: &str) -> Result<Rules, BadPolicy> {
-        let model = Model::parse(model).map_err(|why| BadPolicy::Model { why })?;
-        let (roles, patterns) = Default::default();
-        let mut rules = Rules { model, rules: Vec::new(), roles, patterns };
+        let bad_model = |why| BadPolicy::Model { why };
+        let model = Model::parse(model).map_err(bad_model)?;
+        let (mut parts, mut has_rule) = (BTreeMap::new(), false);
         for (index, text) in policy.lines().enumerate() {
             if !text.trim().is_empty() && !text.trim().starts_with('#') {
+                let mut values = values(text);
+                let kind = values.remove(0);
                 let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
-                rules.add(values(text)).map_err(bad)?;
+                check_line(&model, &kind, &values).map_err(bad)?;
+                let key = if model.is_by_subject { values[0].clone() } else { String::new() };
+                parts.entry(key).or_insert_with(|| model.casbin.clone()).add_policy(&kind, &kind, values);
+                has_rule |= kind == "p";
             }
         }
-        if rules.rules.is_empty() { Err(BadPolicy::NoRule) } else { Ok(rules) }
-    }
-
-    fn add(&mut self, mut line: Vec<String>) -> Result<(), String> {
-        let (kind, values) = (line.remove(0), line);
-        match (&*kind, &values[..]) {
-            ("p", _) => self.add_rule(values),
-            ("g", [member, role]) if self.model.has_roles => {
-                self.roles.entry(member.clone()).or_default().insert(role.clone());
-                Ok(())
-            }
-            ("g", _) if self.model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
-            _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
+        if !has_rule {
+            return Err(BadPolicy::NoRule);
         }
+        let enforcers = parts.into_iter().map(|(key, part)| Ok((key, enforcer(part).map_err(bad_model)?)));
+        Ok(Rules { enforcers: enforcers.collect::<Result<_, _>>()?, is_by_subject: model.is_by_subject })
     }
 
-    fn add_rule(&mut self, rule: Vec<String>) -> Result<(), String> {
-        let Model { rule: names, matcher, .. } = &self.model;
-        if rule.len() != names.len() {
-            let (has, wants, names) = (rule.len(), names.len(), names.join(", "));
-            return Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"));
-        }
-        let mut wrong = None;
-        matcher.each(&mut |part| {
-            let checked = match part {
-                Matcher::Equal(Value::Call(ACTION), Value::Rule(at))
-                | Matcher::Equal(Value::Rule(at), Value::Call(ACTION)) => check_action(&rule[*at]),
-                Matcher::RegexMatch(_, Value::Rule(at)) => add_pattern(&mut self.patterns, &rule[*at]),
-                Matcher::RegexMatch(_, Value::Text(pattern)) => add_pattern(&mut self.patterns, pattern),
-                _ => Ok(()),
-            };
-            wrong = wrong.take().or(checked.err());
-        });
-        self.rules.push(rule);
-        wrong.map_or(Ok(()), Err)
-    }
-
+    /// A matcher that fails allows nothing.
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let eft = self.model.rule.iter().position(|name| name == "eft");
-        let Rules { model: Model { matcher, .. }, roles, patterns, .. } = self;
-        let applies = |rule: &&Vec<String>| {
-            let facts = |object| Facts { call: [subject, object, action.name()], rule, roles, patterns };
-            match (object, eft.map(|at| &*rule[at])) {
-                (ANY_TOPIC, Some("deny")) => !matcher.may_give(false, &facts(CLUSTER)),
-                (ANY_TOPIC, _) => matcher.may_give(true, &facts(CLUSTER)),
-                _ => matcher.applies(&facts(object)),
-            }
-        };
-        // Whether each rule that applies allows. A rule with another effect than these two decides nothing.
-        let mut decisions = self.rules.iter().filter(applies).filter_map(|rule| match eft.map(|at| &*rule[at]) {
-            None | Some("allow") => Some(true),
-            Some("deny") => Some(false),
-            Some(_) => None,
-        });
-        match self.model.effect {
-            Effect::SomeAllows => decisions.any(|allows| allows),
-            Effect::NoneDenies => decisions.all(|allows| allows),
-            Effect::SomeAllowsAndNoneDenies => {
-                let decisions: Vec<bool> = decisions.collect();
-                decisions.contains(&true) && !decisions.contains(&false)
-            }
-            Effect::First => decisions.next().unwrap_or(false),
+        let Some(enforcer) = self.enforcers.get(if self.is_by_subject { subject } else { "" }) else { return false };
+        let is_any = object == ANY_TOPIC;
+        enforcer.enforce((subject, if is_any { CLUSTER } else { object }, action.name(), is_any)).unwrap_or(false)
+    }
+}
+
+fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
+    let mut enforcer = at_once(Enforcer::new_raw(model, NullAdapter))?;
+    FUNCTIONS.into_iter().for_each(|(name, function)| enforcer.add_function(name, function));
+    let tried = enforcer.build_role_links().and_then(|()| enforcer.enforce(("", "", "", false)));
+    tried.map(|_| enforcer).map_err(|error| error.to_string())
+}
+
+fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
+    match kind {
+        "p" if values.len() != model.names.len() => {
+            let (has, wants, names) = (values.len(), model.names.len(), model.names.join(", "));
+            Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"))
         }
+        "p" => {
+            model.actions.iter().try_for_each(|at| check_action(&values[*at]))?;
+            model.patterns.iter().try_for_each(|at| add_pattern(&values[*at]))
+        }
+        "g" if model.has_roles && values.len() == 2 => Ok(()),
+        "g" if model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
+        _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
     }
 }
 
@@ -111,12 +87,6 @@ fn check_action(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!("{name:?} is no action; the actions are {}", Action::ALL.map(Action::name).join(", ")))
-}
-
-fn add_pattern(patterns: &mut BTreeMap<String, Regex>, pattern: &str) -> Result<(), String> {
-    let compiled = Regex::new(pattern).map_err(|error| format!("{pattern:?} is no regular expression: {error}"))?;
-    patterns.insert(pattern.to_owned(), compiled);
-    Ok(())
 }
 
 /// The values of a line, separated by commas. A value in quotes may contain commas.
@@ -191,6 +161,7 @@ pub mod tests {
         assert!(matches(not, "p, web, orders-*, any", "root", "orders-7"));
         assert!(!matches(not, "p, web, orders-*, any", "ann", "orders-7"));
         assert!(!matches(not, "p, web, orders-*, any", "root", "order"));
+        assert!(!matches("keyMatch(r.obj, p.obj)", "p, web, group:a*, any", "web", "group:ää"));
         assert!(matches("r.sub == p.sub", "p, \"CN=web, O=shop\", *, any", "CN=web, O=shop", ""));
     }
 
@@ -253,6 +224,8 @@ pub mod tests {
             ("e = some(where (p.eft == allow))", ""),
             ("m = r.sub == p.sub &&", "m = r.sub == p.sub &&& "),
             ("m = r.sub", "m = r.subject"),
+            ("r.act == p.act", "keyMatch2(r.act, p.act)"),
+            ("r.act == p.act", "g(r.act, p.act)"),
             ("m = r.sub == p.sub && r.obj == p.obj && r.act == p.act", ""),
             ("[matchers]", "matchers"),
         ] {

@@ -34,8 +34,10 @@ pub enum Command {
     #[command(hide = true)]
     EchoClient(Calls),
     #[command(hide = true)]
+    #[cfg(feature = "peers")]
     EtcdClient(Calls),
     #[command(hide = true)]
+    #[cfg(feature = "peers")]
     NatsClient(Calls),
     #[command(hide = true)]
     RedisClient(Calls),

@@ -22,14 +22,10 @@ pub enum BenchError {
     Status(#[from] Box<tonic::Status>),
     #[error("the connection: {0}")]
     Transport(#[from] tonic::transport::Error),
-    #[error("{program} at {addrs} had no leader after {after:?}; last heard: {said}")]
-    NoLeader { program: &'static str, addrs: String, after: Duration, said: String },
-    #[error("NATS said {0:?}")]
-    Nats(String),
+    #[error("{0}")]
+    Client(Box<dyn std::error::Error + Send + Sync>),
     #[error("{} has no line {line}", path.display())]
     NoMarker { path: PathBuf, line: String },
-    #[error("Redis answered {0:?}")]
-    Redis(String),
 }
 
 pub fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {

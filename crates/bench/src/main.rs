@@ -10,23 +10,20 @@
 mod acl;
 mod aims;
 mod args;
+mod clients;
 mod disk;
 mod echo_client;
 mod echo_server;
 mod error;
-mod etcd_client;
 mod figures;
 mod kafka;
 mod large;
 mod machine;
-mod nats_client;
-mod nats_wire;
 mod page;
 mod peers;
 mod points;
 mod process;
 mod quick;
-mod redis_client;
 mod rounds;
 mod table;
 mod topics;
@@ -49,9 +46,11 @@ fn main() -> ExitCode {
         Command::Acl => acl::run(),
         Command::EchoServer => echo_server::run().map(|()| ExitCode::SUCCESS),
         Command::EchoClient(args) => echo_client::run(&args).and_then(print),
-        Command::EtcdClient(args) => etcd_client::run(&args).and_then(print),
-        Command::NatsClient(args) => nats_client::run(&args).and_then(print),
-        Command::RedisClient(args) => redis_client::run(&args).and_then(print),
+        #[cfg(feature = "peers")]
+        Command::EtcdClient(args) => clients::run(clients::etcd::measure(&args)).and_then(print),
+        #[cfg(feature = "peers")]
+        Command::NatsClient(args) => clients::run(clients::nats::measure(&args)).and_then(print),
+        Command::RedisClient(args) => clients::run(clients::redis::measure(&args)).and_then(print),
         Command::WaitingTail(args) => waiting_tail::run(&args).and_then(print),
         Command::Disk(args) => disk::run(&args).and_then(print),
     };

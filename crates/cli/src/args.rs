@@ -63,7 +63,7 @@ pub enum Command {
     /// Run a node, or a cluster of nodes, on loopback to try seedlog
     Dev(crate::dev::Dev),
     /// Run a node as a service
-    Agent(Box<crate::agent::args::Agent>),
+    Agent(crate::agent::args::Agent),
     /// Append the lines of a file or of stdin as records
     Produce(crate::produce::Produce),
     /// Print the values of records, one per line

@@ -82,7 +82,7 @@ fn main() -> ExitCode {
 
 fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
     match cli.command {
-        Command::Agent(args) => agent::run(*args, given, logs, cli.output),
+        Command::Agent(args) => agent::run(args, given, logs, cli.output),
         Command::Dev(args) => {
             let budget = Budget::new(memory::available()).unwrap_or(Budget::MIN);
             runtime::run_node(budget, dev::run(args, cli.output, cli.log.as_deref(), logs))

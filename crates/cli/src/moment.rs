@@ -51,8 +51,12 @@ impl Moment {
 pub struct Age(pub u64);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a number of weeks, days, hours, minutes or seconds, such as 7d, 12h or 1h30m")]
+#[error("expected {}", Age::EXPECTED)]
 pub struct BadAge;
+
+impl Age {
+    pub const EXPECTED: &str = "a number of weeks, days, hours, minutes or seconds, such as 7d, 12h or 1h30m";
+}
 
 impl FromStr for Age {
     type Err = BadAge;

@@ -7,50 +7,30 @@ use std::str::FromStr;
 pub struct Size(pub u64);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "expected a whole number of bytes, or a whole number with the unit KiB, MiB, GiB, TiB, kB, MB, GB or TB (10G is 10GB)"
-)]
+#[error("expected {}", Size::EXPECTED)]
 pub struct BadSize;
 
-const UNITS: [(&str, u64); 13] = [
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-    ("TB", 1_000_000_000_000),
-    ("GB", 1_000_000_000),
-    ("MB", 1_000_000),
-    ("kB", 1_000),
-    ("T", 1_000_000_000_000),
-    ("G", 1_000_000_000),
-    ("M", 1_000_000),
-    ("k", 1_000),
-    ("B", 1),
-];
+impl Size {
+    pub const EXPECTED: &str = "a number of bytes, or one with a unit such as 64MiB (KiB, MiB, GiB; kB, MB, GB)";
+}
+
+const UNITS: [&str; 8] = ["TiB", "TB", "GiB", "GB", "MiB", "MB", "KiB", "kB"];
 
 impl FromStr for Size {
     type Err = BadSize;
 
     fn from_str(given: &str) -> Result<Size, BadSize> {
-        let digits = given.trim_end_matches(|c: char| !c.is_ascii_digit());
-        let unit = given[digits.len()..].trim_start();
-        let factor = match UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit)) {
-            Some((_, factor)) => *factor,
-            None if unit.is_empty() => 1,
-            None => return Err(BadSize),
-        };
-        // `u64::from_str` accepts a plus sign.
-        let number: u64 = if digits.starts_with('+') { Err(BadSize) } else { digits.parse().map_err(|_| BadSize) }?;
-        number.checked_mul(factor).map(Size).ok_or(BadSize)
+        // The library would round to whole bytes.
+        let is_fraction = given.contains('.') && given.parse::<f64>().is_ok();
+        parse_size::parse_size(given).ok().filter(|_| !is_fraction).map(Size).ok_or(BadSize)
     }
 }
 
 /// Prints the smallest whole number that a unit gives.
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let gives_whole =
-            |(name, factor): &&(&str, u64)| name.len() > 1 && self.0 > 0 && self.0.is_multiple_of(*factor);
-        match UNITS.iter().filter(gives_whole).max_by_key(|(_, factor)| *factor) {
+        let mut units = UNITS.iter().map(|unit| (unit, parse_size::parse_size(format!("1{unit}")).unwrap_or(1)));
+        match units.find(|(_, factor)| self.0 > 0 && self.0.is_multiple_of(*factor)) {
             Some((unit, factor)) => write!(f, "{}{unit}", self.0 / factor),
             None => write!(f, "{}", self.0),
         }
@@ -76,11 +56,12 @@ mod tests {
             ("10GB", 10_000_000_000),
             ("1 M", 1_000_000),
             ("1K", 1_000),
+            ("1.5MiB", 3 << 19),
         ];
         for (given, wanted) in cases {
             assert_eq!(given.parse(), Ok(Size(wanted)), "{given}");
         }
-        for given in ["", "MiB", "-1", "+1", "1.5MiB", "1X", "0x10", "99999999TiB", "1MiB1", "\u{663}"] {
+        for given in ["", "MiB", "-1", "+1", "1X", "0x10", "99999999TiB", "1MiB1", "\u{663}"] {
             assert_eq!(given.parse::<Size>(), Err(BadSize), "{given}");
         }
     }

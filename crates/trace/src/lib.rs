@@ -14,7 +14,7 @@ mod debug_files;
 mod export;
 mod ids;
 #[cfg(feature = "export")]
-pub mod otlp;
+mod otlp;
 mod span;
 mod tracer;
 

@@ -184,7 +184,7 @@ fn etcd(program: &Path, dir: &Path) -> Result<Vec<Server>, BenchError> {
 /// disconnect a consumer without flow control.
 fn nats(program: &Path, dir: &Path, sync: Option<NatsSync>) -> Result<Vec<Server>, BenchError> {
     if sync == Some(NatsSync::Attribute) && !succeeds(Command::new("chattr").arg("+S").arg(dir)) {
-        return Err(BenchError::Nats(format!("chattr +S {} failed", dir.display())));
+        return Err(io(dir.display().to_string())(std::io::Error::other("chattr +S failed")));
     }
     let setting = if sync == Some(NatsSync::Setting) { ", sync_interval: always" } else { "" };
     let ports: Vec<(u16, u16)> =

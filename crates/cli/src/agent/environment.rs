@@ -1,7 +1,7 @@
 //! Warns about environment variables that look like misspelt settings.
 
-use super::args::NAMES;
-use super::layers::variable;
+use super::declare::variable;
+use super::settings::names;
 
 /// Warns only about names close to a setting's: Kubernetes itself sets variables such as SEEDLOG_SERVICE_HOST.
 pub fn warn_of_misspelt() {
@@ -13,7 +13,7 @@ pub fn warn_of_misspelt() {
 
 fn misspelt(given: impl Iterator<Item = String>) -> Vec<(String, String)> {
     let known: Vec<String> =
-        NAMES.iter().chain(&["log", "log-format", "config-file"]).map(|name| variable(name)).collect();
+        names().chain(["log", "log-format", "config-file"]).map(variable).collect();
     let plain = |name: &str| name.replace('_', "").to_uppercase();
     let meant = |name: &String| {
         let distance = |known: &&String| strsim::osa_distance(&plain(name), &plain(known));

@@ -1,5 +1,6 @@
 //! Chooses the value of each setting: the flag, or else the environment variable, the file, or the default.
 
+use super::declare::variable;
 use super::error::BadSetting;
 use super::file::File;
 use super::source::Source;
@@ -13,6 +14,29 @@ use serde_json::Value as Json;
 pub struct Set<T> {
     pub value: T,
     pub from: Source,
+}
+
+/// The type of a setting: [`Set`] if it has a default, otherwise an option.
+pub trait Field {
+    type Value: Value;
+
+    fn of(set: Option<Set<Self::Value>>) -> Self;
+}
+
+impl<T: Value> Field for Set<T> {
+    type Value = T;
+
+    fn of(set: Option<Set<T>>) -> Self {
+        set.expect("the setting has a default")
+    }
+}
+
+impl<T: Value> Field for Option<Set<T>> {
+    type Value = T;
+
+    fn of(set: Option<Set<T>>) -> Self {
+        set
+    }
 }
 
 /// A setting for `--print-config`.
@@ -44,15 +68,10 @@ impl<'a> Layers<'a> {
         Ok(Layers { matches, file, shown: Vec::new() })
     }
 
-    /// Reads a setting that may be missing. `given` is the text from the flag, the variable or the default.
-    ///
     /// # Errors
     /// If the value has the wrong type. A wrong value in the file is an error even if a flag overrides it.
-    pub fn optional<T: Value>(
-        &mut self,
-        name: &'static str,
-        given: Option<&str>,
-    ) -> Result<Option<Set<T>>, BadSetting> {
+    pub fn read<T: Value>(&mut self, name: &'static str) -> Result<Option<Set<T>>, BadSetting> {
+        let given = self.matches.get_many::<String>(name).map(|all| all.cloned().collect::<Vec<_>>().join(","));
         let mut set = None;
         if let Some(file) = &self.file
             && let Some(value) = file.values.get(name)
@@ -65,7 +84,7 @@ impl<'a> Layers<'a> {
         if let Some(given) = given
             && (from != Source::Default || set.is_none())
         {
-            let value = T::from_text(given).ok_or_else(|| wrong::<T>(name, &format!("{given:?}"), from.clone()))?;
+            let value = T::from_text(&given).ok_or_else(|| wrong::<T>(name, &format!("{given:?}"), from.clone()))?;
             set = Some(Set { value, from });
         }
         self.shown.push(Shown {
@@ -74,14 +93,6 @@ impl<'a> Layers<'a> {
             from: set.as_ref().map_or(Source::Default, |set| set.from.clone()),
         });
         Ok(set)
-    }
-
-    /// Reads a setting that has a default.
-    ///
-    /// # Errors
-    /// As [`Layers::optional`].
-    pub fn with_default<T: Value>(&mut self, name: &'static str, given: &str) -> Result<Set<T>, BadSetting> {
-        self.optional(name, Some(given)).map(|set| set.expect("a value was given"))
     }
 }
 
@@ -92,15 +103,11 @@ fn wrong<T: Value>(name: &'static str, given: &str, from: Source) -> BadSetting 
 
 /// The source according to clap, which does not know the file.
 pub fn source_of(matches: &ArgMatches, name: &'static str) -> Source {
-    match matches.value_source(&name.replace('-', "_")) {
+    match matches.value_source(name) {
         Some(ValueSource::CommandLine) => Source::Flag(name),
         Some(ValueSource::EnvVariable) => Source::Environment(variable(name)),
         _ => Source::Default,
     }
-}
-
-pub fn variable(name: &str) -> String {
-    format!("SEEDLOG_{}", name.replace('-', "_").to_uppercase())
 }
 
 /// The names most similar to `key`, if any name is similar.

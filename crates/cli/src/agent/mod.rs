@@ -1,6 +1,8 @@
 //! `seedlog agent`: runs a node as a service.
 
 pub mod args;
+mod config;
+mod declare;
 mod environment;
 mod error;
 mod file;
@@ -24,7 +26,7 @@ use error::BadSetting;
 use seedlog_agent::{Agent, Config, StartError};
 use seedlog_runtime::clock;
 use serde_json::json;
-pub use settings::{Settings, machine_name};
+pub use settings::{ALL, Settings, machine_name};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -40,7 +42,7 @@ impl From<BadSetting> for Failure {
 
 pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
     let matches = given.subcommand_matches("agent").expect("the subcommand is `agent`");
-    let settings = Settings::read(&args.flags, matches)?;
+    let settings = Settings::read(matches)?;
     environment::warn_of_misspelt();
     if args.print_config {
         return print::print(&settings.shown, format);
@@ -54,8 +56,8 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Result<ExitCod
         config = resolved_config(&settings) => config?,
         () = signals.next() => return Ok(ExitCode::SUCCESS),
     };
-    let telemetry = settings.telemetry.start(&mut config).await?;
-    let node = Node::new(&config, Some(&settings.security))?;
+    let telemetry = settings.telemetry().start(&mut config).await?;
+    let node = Node::new(&config, Some(&settings.security()))?;
     config.program = Some(Running::start(node, print::settings(&settings.shown), logs));
     let (data_dir, node_name) = (config.data_dir.clone(), config.node_name.clone());
     let say_ready = |agent: &Agent| say_ready(agent, &data_dir, &node_name, format);

@@ -1,8 +1,8 @@
 //! The settings of TLS, access control and encrypted gossip. A node with TLS has all of them.
 
-use super::args::Flags;
 use super::error::BadSetting;
-use super::layers::{Layers, Set};
+use super::layers::Set;
+use super::settings::Settings;
 use super::source::Source;
 use crate::moment;
 use seedlog_agent::{Config, watch_gossip_keys};
@@ -58,31 +58,21 @@ pub fn flags_for(dir: &Path) -> Vec<String> {
     CREATED.iter().flat_map(|(name, file)| [format!("--{name}"), dir.join(file).display().to_string()]).collect()
 }
 
+impl Settings {
+    pub fn security(&self) -> Security {
+        let Settings { server_tls_cert_file: cert, server_tls_key_file: key, server_tls_ca_file: ca, .. } = self;
+        let files = [cert, key, ca, &self.acl_model_file, &self.acl_policy_file, &self.gossip_key_file];
+        let peer = [&self.peer_tls_cert_file, &self.peer_tls_key_file, &self.peer_tls_ca_file];
+        Security { files: files.map(Clone::clone), peer: peer.map(Clone::clone) }
+    }
+}
+
 impl Security {
     /// The settings for the files in a directory that `seedlog certs init` has made.
     pub fn in_dir(dir: &Path) -> Security {
         let file = |(_, name): (&str, &str)| Some(Set { value: dir.join(name), from: Source::Default });
         let [cert, key, ca, model, policy, gossip, peer @ ..] = CREATED.map(file);
         Security { files: [cert, key, ca, model, policy, gossip], peer }
-    }
-
-    pub fn read(args: &Flags, layers: &mut Layers<'_>) -> Result<Security, BadSetting> {
-        let mut file = |name, given: &Option<String>| layers.optional::<PathBuf>(name, given.as_deref());
-        Ok(Security {
-            files: [
-                file("server-tls-cert-file", &args.server_tls_cert_file)?,
-                file("server-tls-key-file", &args.server_tls_key_file)?,
-                file("server-tls-ca-file", &args.server_tls_ca_file)?,
-                file("acl-model-file", &args.acl_model_file)?,
-                file("acl-policy-file", &args.acl_policy_file)?,
-                file("gossip-key-file", &args.gossip_key_file)?,
-            ],
-            peer: [
-                file("peer-tls-cert-file", &args.peer_tls_cert_file)?,
-                file("peer-tls-key-file", &args.peer_tls_key_file)?,
-                file("peer-tls-ca-file", &args.peer_tls_ca_file)?,
-            ],
-        })
     }
 
     /// Whether a setting other than the keys of gossip is there.

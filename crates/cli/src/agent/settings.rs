@@ -1,270 +1,164 @@
-//! The effective settings of `seedlog agent`, and the node's configuration made from them.
+//! Every setting of `seedlog agent`. To add one, declare it here and use it in `config.rs`. A test then prints its row
+//! for docs/configuration.md.
 
-use super::args::{Flags, NAMES};
+use super::declare::{Declared, settings};
 use super::error::BadSetting;
 use super::file::File;
-use super::layers::{Layers, Set, Shown, source_of};
-use super::security::Security;
-use super::source::Source;
-use super::telemetry;
+use super::layers::{Field, Layers, Set, Shown, source_of};
 use super::value::{HostNames, MaybeHostPort, Names};
 use crate::host_port::HostPort;
 use crate::moment::Age;
 use crate::size::Size;
 use clap::ArgMatches;
-use seedlog_agent::{ClientAddrs, Config, Limits};
-use seedlog_runtime::memory::{self, Budget};
-use seedlog_runtime::network::is_in_container;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use seedlog_agent::{ClientAddrs, Config};
+use seedlog_runtime::memory;
+use seedlog_trace::{Endpoint, Ratio};
+use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::LazyLock;
 
-pub struct Settings {
-    data_dir: Option<Set<PathBuf>>,
-    node_name: Option<Set<String>>,
-    bootstrap: Set<bool>,
-    bootstrap_expect: Option<Set<Names>>,
-    dead_server_grace: Set<Age>,
-    leave_on_terminate: Set<bool>,
-    auto_create_topics: Set<bool>,
-    kafka_partitions: Set<u32>,
-    group_retention: Set<Age>,
-    start_join_addrs: Option<Set<Vec<HostPort>>>,
-    bind_addr: Set<HostPort>,
-    advertise_host: Option<Set<String>>,
-    advertise_ip: Option<Set<IpAddr>>,
-    advertise_client_addr: Option<Set<ClientAddrs>>,
-    rpc_port: Set<u16>,
-    http_addr: Set<MaybeHostPort>,
-    http_hosts: Option<Set<HostNames>>,
-    insecure: Set<bool>,
-    record_bytes_max: Set<Size>,
-    batch_bytes_max: Set<Size>,
-    memory: Set<Size>,
-    segment_bytes_max: Set<Size>,
-    reserve_bytes: Set<Size>,
-    heartbeat_ms: Set<u64>,
-    scrub_rate: Set<Size>,
-    pub security: Security,
-    pub telemetry: telemetry::Settings,
-    pub shown: Vec<Shown>,
+/// A call that takes this long is traced in any case.
+pub const SLOW_MS: u64 = 500;
+
+settings! {
+    "The node and its cluster" {
+        /// The data directory, which is required; the node creates it if it does not exist
+        data_dir: Option<Set<PathBuf>>;
+        /// A name for this node; each node of a cluster needs its own [default: the name of the machine]
+        node_name: Set<String> = machine_name();
+        /// Start a new cluster with this node, unless the data directory already has a log; beyond loopback, use
+        /// bootstrap-expect
+        bootstrap: Set<bool> = false;
+        /// Names of the nodes that start a new cluster together; they wait until all of them are running
+        bootstrap_expect: Option<Set<Names>>;
+        /// Gossip addresses of nodes of the cluster to join; the node tries them until one answers
+        start_join_addrs: Option<Set<Vec<HostPort>>>;
+        /// Remove a voter that has not answered for this long, such as 30m or 7d, if the cluster has a majority without
+        /// it
+        dead_server_grace: Set<Age> = Age(defaults().dead_server_grace.as_millis() as u64), same;
+        /// On SIGTERM leave the cluster for good; otherwise the cluster expects the node to come back
+        leave_on_terminate: Set<bool> = defaults().leave_on_stop;
+        /// Let the first write to an unknown topic create it, without retention
+        auto_create_topics: Set<bool> = defaults().auto_create_topics, same;
+        /// Partitions of a topic that a Kafka client creates without a number of partitions (Kafka's num.partitions)
+        kafka_partitions: Set<u32> = defaults().kafka_partitions, same;
+        /// Delete a consumer group and its offsets when it has had neither a member nor a commit for this long
+        group_retention: Set<Age> = Age(defaults().group_retention.as_millis() as u64), same;
+    }
+    "Network" {
+        /// Address to listen on for gossip (UDP); gRPC uses the same host
+        bind_addr: Set<HostPort> = loopback(8401);
+        /// Name or address at which other nodes and clients reach this node [default: the host of bind-addr]
+        advertise_host: Option<Set<String>>;
+        /// IP address at which other nodes reach the gossip of this node [default: the address of advertise-host at the
+        /// start]
+        advertise_ip: Option<Set<IpAddr>>;
+        /// Where clients outside the nodes' network reach them: one address, such as that of a load balancer; a
+        /// pattern, such as {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410
+        /// [default: none; for a single node in a container 127.0.0.1 and rpc-port]
+        advertise_client_addr: Option<Set<ClientAddrs>>, same;
+        /// Port for gRPC and Kafka's protocol, for clients and other nodes; 0 takes a free port
+        rpc_port: Set<u16> = 8400;
+        /// Address to listen on for HTTP/JSON, health checks and metrics; `none` turns HTTP off
+        http_addr: Set<MaybeHostPort> = MaybeHostPort(Some(loopback(8080)));
+        /// Names by which clients reach HTTP, besides localhost and the advertised host; the node refuses other names
+        http_hosts: Option<Set<HostNames>>;
+    }
+    "Security" {
+        /// Allow addresses beyond loopback without TLS: everyone who reaches a port can then read and write
+        insecure: Set<bool> = false;
+        /// Certificate that the node shows to clients
+        server_tls_cert_file: Option<Set<PathBuf>>;
+        /// Private key of this certificate
+        server_tls_key_file: Option<Set<PathBuf>>;
+        /// Certificate authority of the clients
+        server_tls_ca_file: Option<Set<PathBuf>>;
+        /// Access control: the model, in casbin's format
+        acl_model_file: Option<Set<PathBuf>>;
+        /// Access control: the policy
+        acl_policy_file: Option<Set<PathBuf>>;
+        /// Keys that encrypt gossip, one per line, also without TLS; all nodes need the same file
+        gossip_key_file: Option<Set<PathBuf>>;
+        /// Certificate that the node shows to other nodes [default: server-tls-cert-file]
+        peer_tls_cert_file: Option<Set<PathBuf>>;
+        /// Private key of this certificate [default: server-tls-key-file]
+        peer_tls_key_file: Option<Set<PathBuf>>;
+        /// Certificate authority of the other nodes [default: server-tls-ca-file]
+        peer_tls_ca_file: Option<Set<PathBuf>>;
+    }
+    "Limits" {
+        /// Maximum size of a record with its key and headers, at least 64 bytes less than batch-bytes-max
+        record_bytes_max: Set<Size> = Size(defaults().limits.record_bytes_max as u64), same;
+        /// Maximum size of an atomic batch of records, 1KiB to 6MiB
+        batch_bytes_max: Set<Size> = Size(defaults().limits.batch_bytes_max as u64), same;
+        /// Memory of the node, at least 192MiB; its limits for requests and connections follow from it [default: the
+        /// limit of the container, or a quarter of the machine's memory]
+        memory: Set<Size> = Size(memory::available());
+        /// Maximum size of a segment file, 4KiB to 4GiB
+        segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
+        /// Refuse new records when the disk has less free space than this; reads go on. At least 33.25MiB, or less with
+        /// little memory
+        reserve_bytes: Set<Size> = Size(defaults().reserve_bytes);
+        /// How often the leader sends a heartbeat, 10 to 10000; after 4 to 8 missed ones the voters elect a new leader
+        heartbeat_ms: Set<u64> = defaults().heartbeat.as_millis() as u64, same;
+        /// Bytes per second at which the node checks its log for damage, again and again; 0 turns the check off
+        scrub_rate: Set<Size> = Size(defaults().scrub_bytes_per_s);
+    }
+    "Traces" {
+        /// Send traces of calls to an OpenTelemetry collector, such as http://127.0.0.1:4317
+        otlp_endpoint: Option<Set<Endpoint>>;
+        /// Share of calls that are traced if their client has no trace of its own
+        trace_ratio: Set<Ratio> = Ratio::DEFAULT;
+        /// Also trace each call that takes at least this long
+        trace_slow_ms: Set<u64> = SLOW_MS;
+        /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the
+        /// traces
+        debug_dir: Option<Set<PathBuf>>;
+    }
 }
 
 impl Settings {
     /// # Errors
     /// The first value of the wrong type, with its source.
-    pub fn read(args: &Flags, matches: &ArgMatches) -> Result<Settings, BadSetting> {
-        let file = match &args.config_file {
-            Some(path) => Some(File::read(path, source_of(matches, "config-file"))?),
-            None => None,
-        };
-        let mut layers = Layers::new(matches, file, &NAMES)?;
-        let joined = |given: &[String]| (!given.is_empty()).then(|| given.join(","));
-        let mut settings = Settings {
-            data_dir: layers.optional("data-dir", args.data_dir.as_deref())?,
-            node_name: layers.optional("node-name", Some(&args.node_name.clone().unwrap_or_else(machine_name)))?,
-            bootstrap: layers.with_default("bootstrap", &args.bootstrap)?,
-            bootstrap_expect: layers.optional("bootstrap-expect", joined(&args.bootstrap_expect).as_deref())?,
-            dead_server_grace: layers.with_default("dead-server-grace", &args.dead_server_grace)?,
-            leave_on_terminate: layers.with_default("leave-on-terminate", &args.leave_on_terminate)?,
-            auto_create_topics: layers.with_default("auto-create-topics", &args.auto_create_topics)?,
-            kafka_partitions: layers.with_default("kafka-partitions", &args.kafka_partitions)?,
-            group_retention: layers.with_default("group-retention", &args.group_retention)?,
-            start_join_addrs: layers.optional("start-join-addrs", joined(&args.start_join_addrs).as_deref())?,
-            bind_addr: layers.with_default("bind-addr", &args.bind_addr)?,
-            advertise_host: layers.optional("advertise-host", args.advertise_host.as_deref())?,
-            advertise_ip: layers.optional("advertise-ip", args.advertise_ip.as_deref())?,
-            advertise_client_addr: layers.optional("advertise-client-addr", args.advertise_client_addr.as_deref())?,
-            rpc_port: layers.with_default("rpc-port", &args.rpc_port)?,
-            http_addr: layers.with_default("http-addr", &args.http_addr)?,
-            http_hosts: layers.optional("http-hosts", joined(&args.http_hosts).as_deref())?,
-            insecure: layers.with_default("insecure", &args.insecure)?,
-            security: Security::read(args, &mut layers)?,
-            record_bytes_max: layers.with_default("record-bytes-max", &args.record_bytes_max)?,
-            batch_bytes_max: layers.with_default("batch-bytes-max", &args.batch_bytes_max)?,
-            memory: layers.with_default(
-                "memory",
-                &args.memory.clone().unwrap_or_else(|| Size(memory::available()).to_string()),
-            )?,
-            segment_bytes_max: layers.with_default("segment-bytes-max", &args.segment_bytes_max)?,
-            reserve_bytes: layers.with_default("reserve-bytes", &args.reserve_bytes)?,
-            heartbeat_ms: layers.with_default("heartbeat-ms", &args.heartbeat_ms)?,
-            scrub_rate: layers.with_default("scrub-rate", &args.scrub_rate)?,
-            telemetry: telemetry::Settings::read(args, &mut layers)?,
-            shown: Vec::new(),
-        };
-        settings.shown = layers.shown;
-        settings.shown.sort_by_key(|shown| NAMES.iter().position(|name| *name == shown.name));
-        Ok(settings)
-    }
-
-    /// # Errors
-    /// If the memory is too small for a node, or more than its container allows.
-    pub fn budget(&self) -> Result<Budget, BadSetting> {
-        if let Some(limit) = memory::container_limit().filter(|limit| *limit < self.memory.value.0) {
-            let message = format!("memory is {}, and the container's limit is {}", self.memory.value, Size(limit));
-            return Err(BadSetting::OutOfRange { message, from: self.memory.from.clone() });
-        }
-        Budget::new(self.memory.value.0).ok_or_else(|| {
-            let (given, least) = (&self.memory.value, Size(Budget::MIN.bytes() as u64));
-            let message = format!("memory is {given}, and a node and its container need at least {least}");
-            BadSetting::OutOfRange { message, from: self.memory.from.clone() }
-        })
-    }
-
-    /// # Errors
-    /// The first setting that a node cannot run with, with its source.
-    pub async fn config(&self) -> Result<Config, BadSetting> {
-        let data_dir = self.data_dir.as_ref().ok_or(BadSetting::NoDataDir)?;
-        let data_dir = std::path::absolute(&data_dir.value).map_err(BadSetting::Dir)?;
-        let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
-        let rpc_addr = resolved("bind-addr", &rpc, &self.bind_addr.from).await?;
-        let http_addr = match &self.http_addr.value.0 {
-            Some(http) => Some(resolved("http-addr", http, &self.http_addr.from).await?),
-            None => None,
-        };
-        if !self.insecure.value && !self.security.has_tls() {
-            let loopback = "--bind-addr 127.0.0.1:8401";
-            refuse_exposed("gRPC", rpc_addr, loopback, &self.bind_addr.from)?;
-            if let Some(addr) = http_addr {
-                let loopback = "--http-addr 127.0.0.1:8080 (or `none`)";
-                refuse_exposed("HTTP", addr, loopback, &self.http_addr.from)?;
-            }
-        }
-        let mut config = Config::new(data_dir, rpc_addr);
-        config.http_addr = http_addr;
-        if let Some(name) = &self.node_name {
-            config.node_name = name.value.clone();
-        }
-        config.bootstrap = self.bootstrap.value;
-        config.bootstrap_expect = self.bootstrap_expect.as_ref().map_or_else(Vec::new, |names| names.value.0.clone());
-        config.dead_server_grace = Duration::from_millis(self.dead_server_grace.value.0);
-        config.leave_on_stop = self.leave_on_terminate.value;
-        config.auto_create_topics = self.auto_create_topics.value;
-        config.kafka_partitions = self.kafka_partitions.value;
-        config.group_retention = Duration::from_millis(self.group_retention.value.0);
-        let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
-        config.join = join.iter().map(ToString::to_string).collect();
-        self.gossip(&mut config).await?;
-        config.client_addrs = self.client_addrs(&config);
-        self.security.apply(&mut config).await?;
-        config.http_hosts = self.http_hosts(&config);
-        config.limits = Limits {
-            record_bytes_max: bytes(&self.record_bytes_max),
-            batch_bytes_max: bytes(&self.batch_bytes_max),
-            ..config.limits
-        };
-        config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
-        config.log.segment_bytes_max = self.segment_bytes_max.value.0;
-        config.reserve_bytes = self.reserve_bytes.value.0;
-        config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
-        config.scrub_bytes_per_s = self.scrub_rate.value.0;
-        match config.check() {
-            Ok(()) => Ok(config),
-            Err(bad) => {
-                let name = bad.name().replace('_', "-");
-                let shown = self.shown.iter().find(|shown| shown.name == name);
-                let from = shown.map_or(Source::Default, |shown| shown.from.clone());
-                let message =
-                    NAMES.iter().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
-                Err(BadSetting::OutOfRange { message, from })
-            }
-        }
+    pub fn read(matches: &ArgMatches) -> Result<Settings, BadSetting> {
+        let path = matches.get_one::<String>("config-file");
+        let file = path.map(|path| File::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
+        Settings::of_layers(Layers::new(matches, file, &names().collect::<Vec<_>>())?)
     }
 }
 
-impl Settings {
-    /// Sets where gossip listens, and the address at which other nodes reach this node.
-    async fn gossip(&self, config: &mut Config) -> Result<(), BadSetting> {
-        let (bind, from) = (&self.bind_addr.value, &self.bind_addr.from);
-        let listens = resolved("bind-addr", bind, from).await?;
-        config.gossip_addr = Some(listens);
-        let at = |host: &str, port| HostPort { host: host.to_owned(), port };
-        if let Some(ip) = &self.advertise_ip {
-            config.gossip_advertised = Some(ip.value);
-            let host = self.advertise_host.as_ref().map(|host| host.value.clone());
-            config.rpc_advertised = Some(host.unwrap_or_else(|| ip.value.to_string()));
-            return Ok(());
-        }
-        let (host, from) = match &self.advertise_host {
-            Some(host) => (host.value.clone(), &host.from),
-            // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
-            None if listens.ip().is_unspecified() => {
-                let host = machine_name();
-                let is_alone = config.join.is_empty() && config.bootstrap_expect.is_empty();
-                let is_known = at(&host, bind.port).resolve().await.is_ok();
-                (if is_alone && !is_known { Ipv4Addr::LOCALHOST.to_string() } else { host }, from)
-            }
-            None => return Ok(()),
-        };
-        // Gossip needs an IP address. For gRPC the peers look the name up at each connection.
-        config.gossip_advertised = Some(resolved("advertise-host", &at(&host, bind.port), from).await?.ip());
-        config.rpc_advertised = Some(host);
-        Ok(())
-    }
-}
-
-impl Settings {
-    /// A single node in a container advertises the container's name, which the machine around it does not know. Unless
-    /// the settings have an address, this machine is expected to publish the port under the same number.
-    fn client_addrs(&self, config: &Config) -> Option<ClientAddrs> {
-        if let Some(addrs) = &self.advertise_client_addr {
-            return Some(addrs.value.clone());
-        }
-        let has_address = self.advertise_host.is_some() || self.advertise_ip.is_some();
-        let is_published =
-            !has_address && config.rpc_addr.ip().is_unspecified() && config.join.is_empty() && is_in_container();
-        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok().filter(|_| is_published)
-    }
-
-    /// The names by which clients reach HTTP.
-    fn http_hosts(&self, config: &Config) -> Vec<String> {
-        let listens = self.http_addr.value.0.as_ref().and_then(HostPort::name);
-        let is_open = config.http_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
-        let advertised = match &config.rpc_advertised {
-            Some(host) => HostPort { host: host.clone(), port: 0 }.name(),
-            None => self.bind_addr.value.name(),
-        };
-        let set = self.http_hosts.as_ref().map_or(&[][..], |names| &names.value.0);
-        set.iter().cloned().chain(listens).chain(advertised.filter(|_| is_open)).collect()
-    }
-}
-
-impl Settings {
-    /// The sources of the settings that decide where `what` listens, for an error message.
-    pub fn of_listener(&self, what: &str) -> String {
-        let Settings { bind_addr, rpc_port, http_addr, .. } = self;
-        match what {
-            "gossip" => format!("bind-addr: {}", bind_addr.from),
-            "gRPC" => format!("bind-addr: {}; rpc-port: {}", bind_addr.from, rpc_port.from),
-            _ => format!("http-addr: {}", http_addr.from),
-        }
-    }
-}
-
-async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
-    let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
-    addr.resolve().await.map_err(no_address)
-}
-
-fn refuse_exposed(
-    what: &'static str,
-    addr: SocketAddr,
-    loopback: &'static str,
-    from: &Source,
-) -> Result<(), BadSetting> {
-    // ::ffff:127.0.0.1 is loopback too.
-    if addr.ip().to_canonical().is_loopback() {
-        return Ok(());
-    }
-    Err(BadSetting::Exposed { what, addr, loopback, from: from.clone() })
-}
-
-fn bytes(size: &Set<Size>) -> usize {
-    usize::try_from(size.value.0).unwrap_or(usize::MAX)
+/// The names of all settings, in the order of the help.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ALL.iter().map(|declared| &*declared.name)
 }
 
 /// The default of `--node-name`.
 pub fn machine_name() -> String {
     gethostname::gethostname().to_string_lossy().into_owned()
+}
+
+fn defaults() -> Config {
+    Config::new(PathBuf::new(), ([127, 0, 0, 1], 0).into())
+}
+
+fn loopback(port: u16) -> HostPort {
+    HostPort { host: "127.0.0.1".to_owned(), port }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_documentation_has_one_table_for_each_heading() {
+        let row = |setting: &Declared| {
+            let default = setting.default.as_ref().map_or("none".to_owned(), |value| format!("`{value}`"));
+            let (help, default) = setting.described_default().unwrap_or((&setting.help, &default));
+            format!("| `{}` | {default} | {help}. |\n", setting.name)
+        };
+        let table = |of: &[Declared]| format!("|---|---|---|\n{}\n", of.iter().map(row).collect::<String>());
+        let tables = ALL.chunk_by(|one, next| one.heading == next.heading).map(table);
+        let missing: String = tables.filter(|it| !include_str!("../../../../docs/configuration.md").contains(it)).collect();
+        assert!(missing.is_empty(), "docs/configuration.md lacks these rows:\n{missing}");
+    }
 }

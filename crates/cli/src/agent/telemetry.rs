@@ -1,9 +1,9 @@
 //! The traces of a node, and the files of `--debug-dir`.
 
 use super::error::BadSetting;
-use super::layers::{Layers, Set};
+use super::layers::Set;
+use super::settings::SLOW_MS;
 use super::source::Source;
-use crate::agent::args::Flags as Args;
 use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
@@ -27,8 +27,6 @@ pub struct Flags {
     debug_dir: Option<PathBuf>,
 }
 
-/// A call that takes this long is traced in any case.
-pub const SLOW_MS: u64 = 500;
 /// How often the metrics are written to their file.
 const METRICS_EVERY: Duration = Duration::from_secs(5);
 
@@ -64,16 +62,18 @@ impl Flags {
     }
 }
 
-impl Settings {
-    pub fn read(args: &Args, layers: &mut Layers<'_>) -> Result<Settings, BadSetting> {
-        Ok(Settings {
-            otlp_endpoint: layers.optional("otlp-endpoint", args.otlp_endpoint.as_deref())?,
-            trace_ratio: layers.with_default("trace-ratio", &args.trace_ratio)?,
-            trace_slow_ms: layers.with_default("trace-slow-ms", &args.trace_slow_ms)?,
-            debug_dir: layers.optional("debug-dir", args.debug_dir.as_deref())?,
-        })
+impl super::Settings {
+    pub fn telemetry(&self) -> Settings {
+        Settings {
+            otlp_endpoint: self.otlp_endpoint.clone(),
+            trace_ratio: self.trace_ratio.clone(),
+            trace_slow_ms: self.trace_slow_ms.clone(),
+            debug_dir: self.debug_dir.clone(),
+        }
     }
+}
 
+impl Settings {
     pub fn debug_dir(&self) -> Option<&Path> {
         self.debug_dir.as_ref().map(|dir| &*dir.value)
     }

@@ -9,180 +9,59 @@ use seedlog_trace::{Endpoint, Ratio};
 use serde_json::{Value as Json, json};
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::str::FromStr;
+
+/// What a file may have for a value. Text is no number, and a number is no text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Text,
+    Path,
+    Number,
+    /// A number or text.
+    Size,
+    Switch,
+    /// A list of texts, or one text with commas.
+    List,
+}
 
 pub trait Value: Sized {
+    const KIND: Kind;
+    /// Stands for the value in the help.
+    const NAME: &'static str;
     /// Continues an error message after "expected".
     const EXPECTED: &'static str;
 
     fn from_text(text: &str) -> Option<Self>;
 
-    /// By default only text is accepted in a file.
+    fn text(&self) -> String;
+
     fn from_file(value: &Json) -> Option<Self> {
-        value.as_str().and_then(Self::from_text)
-    }
-
-    fn shown(&self) -> Json;
-
-    /// The value in TOML. Reading it back gives the same value.
-    fn written(&self) -> String {
-        toml_of(&self.shown())
-    }
-}
-
-/// The path of a file or directory.
-impl Value for PathBuf {
-    const EXPECTED: &'static str = "a path";
-
-    fn from_text(text: &str) -> Option<PathBuf> {
-        (!text.is_empty()).then(|| text.into())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.display().to_string())
-    }
-}
-
-impl Value for String {
-    const EXPECTED: &'static str = "text";
-
-    fn from_text(text: &str) -> Option<String> {
-        Some(text.to_owned())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-impl Value for bool {
-    const EXPECTED: &'static str = "true or false";
-
-    fn from_text(text: &str) -> Option<bool> {
-        match text.to_ascii_lowercase().as_str() {
-            "true" | "yes" | "on" | "1" => Some(true),
-            "false" | "no" | "off" | "0" => Some(false),
+        match (Self::KIND, value) {
+            (Kind::Text | Kind::Path | Kind::Size | Kind::List, Json::String(text)) => Self::from_text(text),
+            (Kind::Number | Kind::Size, Json::Number(_)) | (Kind::Switch, Json::Bool(_)) => {
+                Self::from_text(&value.to_string())
+            }
+            (Kind::List, Json::Array(all)) => {
+                Self::from_text(&all.iter().map(Json::as_str).collect::<Option<Vec<_>>>()?.join(","))
+            }
             _ => None,
         }
     }
 
-    fn from_file(value: &Json) -> Option<bool> {
-        value.as_bool()
-    }
-
     fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-/// A port.
-impl Value for u16 {
-    const EXPECTED: &'static str = "a port, 0 to 65535";
-
-    fn from_text(text: &str) -> Option<u16> {
-        text.parse().ok()
-    }
-
-    fn from_file(value: &Json) -> Option<u16> {
-        value.as_u64().and_then(|number| number.try_into().ok())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-/// A count.
-impl Value for u32 {
-    const EXPECTED: &'static str = "a whole number";
-
-    fn from_text(text: &str) -> Option<u32> {
-        text.parse().ok()
-    }
-
-    fn from_file(value: &Json) -> Option<u32> {
-        value.as_u64().and_then(|number| number.try_into().ok())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-/// Milliseconds.
-impl Value for u64 {
-    const EXPECTED: &'static str = "a whole number of milliseconds";
-
-    fn from_text(text: &str) -> Option<u64> {
-        text.parse().ok()
-    }
-
-    fn from_file(value: &Json) -> Option<u64> {
-        value.as_u64()
-    }
-
-    fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-impl Value for Size {
-    const EXPECTED: &'static str =
-        "a whole number of bytes, or one with a unit such as 64MiB (KiB, MiB, GiB; kB, MB, GB)";
-
-    fn from_text(text: &str) -> Option<Size> {
-        text.parse().ok()
-    }
-
-    fn from_file(value: &Json) -> Option<Size> {
-        match value {
-            Json::String(text) => text.parse().ok(),
-            number => number.as_u64().map(Size),
+        let text = self.text();
+        match Self::KIND {
+            Kind::Text | Kind::Path => json!(text),
+            Kind::Number | Kind::Switch => text.parse().unwrap_or_default(),
+            Kind::Size => json!(text.parse().ok().map(|Size(bytes)| bytes)),
+            Kind::List => json!(list::<String>(&text)),
         }
     }
 
-    fn shown(&self) -> Json {
-        json!(self.0)
-    }
-
+    /// The value in TOML. Reading it back gives the same value.
     fn written(&self) -> String {
-        let text = self.to_string();
-        if text.ends_with('B') { toml_of(&json!(text)) } else { text }
-    }
-}
-
-impl Value for HostPort {
-    const EXPECTED: &'static str = "host:port, such as 127.0.0.1:8401, node-1.example:8401 or [::1]:8401";
-
-    fn from_text(text: &str) -> Option<HostPort> {
-        text.parse().ok()
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.to_string())
-    }
-}
-
-impl Value for IpAddr {
-    const EXPECTED: &'static str = "an IP address that other nodes can reach, such as 10.0.0.1 or fd00::1";
-
-    fn from_text(text: &str) -> Option<IpAddr> {
-        text.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self)
-    }
-}
-
-impl Value for ClientAddrs {
-    const EXPECTED: &'static str = ClientAddrs::EXPECTED;
-
-    fn from_text(text: &str) -> Option<ClientAddrs> {
-        text.parse().ok()
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.to_string())
+        let has_unit = Self::KIND == Kind::Size && self.text().ends_with('B');
+        toml_of(&if has_unit { json!(self.text()) } else { self.shown() })
     }
 }
 
@@ -190,131 +69,79 @@ impl Value for ClientAddrs {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MaybeHostPort(pub Option<HostPort>);
 
-impl Value for MaybeHostPort {
-    const EXPECTED: &'static str = "host:port, such as 127.0.0.1:8080, localhost:8080 or [::1]:8080, or `none`";
-
-    fn from_text(text: &str) -> Option<MaybeHostPort> {
-        if text == "none" { Some(MaybeHostPort(None)) } else { text.parse().ok().map(Some).map(MaybeHostPort) }
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.0.as_ref().map_or("none".to_owned(), HostPort::to_string))
-    }
-}
-
-impl Value for Vec<HostPort> {
-    const EXPECTED: &'static str = "a list of host:port, such as node-1:8401,node-2:8401";
-
-    /// Separated by commas.
-    fn from_text(text: &str) -> Option<Vec<HostPort>> {
-        text.split(',').filter(|one| !one.is_empty()).map(|one| one.trim().parse().ok()).collect()
-    }
-
-    fn from_file(value: &Json) -> Option<Vec<HostPort>> {
-        match value {
-            Json::Array(all) => all.iter().map(HostPort::from_file).collect(),
-            value => value.as_str().and_then(Self::from_text),
-        }
-    }
-
-    fn shown(&self) -> Json {
-        self.iter().map(HostPort::to_string).collect()
-    }
-}
-
 /// Names of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names(pub Vec<String>);
-
-impl Value for Names {
-    const EXPECTED: &'static str = "a list of names, such as node-1,node-2,node-3";
-
-    /// Separated by commas.
-    fn from_text(text: &str) -> Option<Names> {
-        let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
-        Some(Names(names.map(str::to_owned).collect()))
-    }
-
-    fn from_file(value: &Json) -> Option<Names> {
-        match value {
-            Json::Array(all) => {
-                all.iter().map(|name| name.as_str().map(str::to_owned)).collect::<Option<_>>().map(Names)
-            }
-            value => value.as_str().and_then(Self::from_text),
-        }
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.0)
-    }
-}
 
 /// Names of hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
 
-impl HostNames {
-    fn of(Names(names): Names) -> Option<HostNames> {
-        let is_in_names = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
-        let is_host = |name: &String| name.parse::<IpAddr>().is_ok() || name.chars().all(is_in_names);
-        names.iter().all(is_host).then_some(HostNames(names))
+/// Each type has its [`Kind`], its name, what is expected, and the functions from and to text.
+macro_rules! values {
+    ($($type:ty: $kind:ident, $name:literal, $expected:expr, $from:expr, $to:expr;)+) => {$(
+        impl Value for $type {
+            const KIND: Kind = Kind::$kind;
+            const NAME: &'static str = $name;
+            const EXPECTED: &'static str = $expected;
+
+            fn from_text(text: &str) -> Option<Self> {
+                ($from as fn(&str) -> Option<Self>)(text)
+            }
+
+            fn text(&self) -> String {
+                ($to as fn(&Self) -> String)(self)
+            }
+        }
+    )+};
+}
+
+values! {
+    PathBuf: Path, "PATH", "a path", (|text| (!text.is_empty()).then(|| text.into())), (|it| it.display().to_string());
+    String: Text, "NAME", "text", parsed, Self::to_string;
+    bool: Switch, "true|false", "true or false", switch, Self::to_string;
+    u16: Number, "PORT", "a port, 0 to 65535", parsed, Self::to_string;
+    u32: Number, "N", "a whole number", parsed, Self::to_string;
+    u64: Number, "MILLISECONDS", "a whole number of milliseconds", parsed, Self::to_string;
+    Ratio: Number, "0..1", "a number from 0 to 1, such as 0.01", parsed, (|it| it.share().to_string());
+    Size: Size, "SIZE", Size::EXPECTED, parsed, Self::to_string;
+    Age: Text, "DURATION", Age::EXPECTED, parsed, Self::to_string;
+    Endpoint: Text, "URL", Endpoint::EXPECTED, parsed, Self::to_string;
+    ClientAddrs: Text, "HOST:PORT", ClientAddrs::EXPECTED, parsed, Self::to_string;
+    HostPort: Text, "HOST:PORT", "host:port, such as 127.0.0.1:8401, node-1.example:8401 or [::1]:8401",
+        parsed, Self::to_string;
+    IpAddr: Text, "IP", "an IP address that other nodes can reach, such as 10.0.0.1 or fd00::1",
+        (|text| parsed(text).filter(|ip: &IpAddr| !ip.is_unspecified())), Self::to_string;
+    MaybeHostPort: Text, "HOST:PORT", "host:port, such as 127.0.0.1:8080, localhost:8080 or [::1]:8080, or `none`",
+        (|text| if text == "none" { Some(Self(None)) } else { parsed(text).map(Some).map(Self) }),
+        (|it| it.0.as_ref().map_or("none".to_owned(), HostPort::to_string));
+    Vec<HostPort>: List, "HOST:PORT,..", "a list of host:port, such as node-1:8401,node-2:8401",
+        list, (|it| it.iter().map(HostPort::to_string).collect::<Vec<_>>().join(","));
+    Names: List, "NAME,..", "a list of names, such as node-1,node-2,node-3",
+        (|text| list(text).map(Self)), (|it| it.0.join(","));
+    HostNames: List, "NAME,..", "a list of host names without ports, such as seedlog.example,node-1",
+        (|text| list::<String>(text).filter(|all| all.iter().all(|it| is_host(it))).map(Self)), (|it| it.0.join(","));
+}
+
+fn parsed<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok()
+}
+
+/// Separated by commas.
+fn list<T: FromStr>(text: &str) -> Option<Vec<T>> {
+    text.split(',').map(str::trim).filter(|one| !one.is_empty()).map(parsed).collect()
+}
+
+fn switch(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Some(true),
+        "false" | "no" | "off" | "0" => Some(false),
+        _ => None,
     }
 }
 
-impl Value for HostNames {
-    const EXPECTED: &'static str = "a list of host names without ports, such as seedlog.example,node-1";
-
-    fn from_text(text: &str) -> Option<HostNames> {
-        Names::from_text(text).and_then(HostNames::of)
-    }
-
-    fn from_file(value: &Json) -> Option<HostNames> {
-        Names::from_file(value).and_then(HostNames::of)
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.0)
-    }
-}
-
-impl Value for Age {
-    const EXPECTED: &'static str = "a number of weeks, days, hours, minutes or seconds, such as 7d, 12h or 1h30m";
-
-    fn from_text(text: &str) -> Option<Age> {
-        text.parse().ok()
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.to_string())
-    }
-}
-
-impl Value for Endpoint {
-    const EXPECTED: &'static str = Endpoint::EXPECTED;
-
-    fn from_text(text: &str) -> Option<Endpoint> {
-        text.parse().ok()
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.to_string())
-    }
-}
-
-impl Value for Ratio {
-    const EXPECTED: &'static str = "a number from 0 to 1, such as 0.01";
-
-    fn from_text(text: &str) -> Option<Ratio> {
-        text.parse().ok()
-    }
-
-    fn from_file(value: &Json) -> Option<Ratio> {
-        value.as_f64().and_then(|number| number.to_string().parse().ok())
-    }
-
-    fn shown(&self) -> Json {
-        json!(self.share())
-    }
+fn is_host(name: &str) -> bool {
+    name.parse::<IpAddr>().is_ok() || name.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it))
 }
 
 /// JSON and TOML differ only in how they write some strings.

@@ -3,7 +3,6 @@
 use super::machine;
 use super::node::Node;
 use crate::agent::Settings;
-use crate::agent::args::Flags;
 use crate::failure::Failure;
 use clap::ArgMatches;
 use seedlog_agent::{Config, StartError, SyncLatency, finding};
@@ -17,9 +16,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The first wrong setting hides the others, as for `seedlog agent`.
-pub async fn findings(flags: &Flags, given: &ArgMatches) -> Vec<Finding> {
+pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
     let wrong = |why| [vec![wrong_setting(why)], machine::findings(false)].concat();
-    let settings = match Settings::read(flags, given) {
+    let settings = match Settings::read(given) {
         Ok(settings) => settings,
         Err(error) => return wrong(error.into()),
     };
@@ -31,9 +30,9 @@ pub async fn findings(flags: &Flags, given: &ArgMatches) -> Vec<Finding> {
     let (heartbeat, has_peers) = (config.heartbeat, !config.join.is_empty());
     let (checked, dir) = blocking(move || {
         let (mut checked, dir) = of_files_and_ports(&config);
-        checked.extend(settings.telemetry.debug_dir().and_then(|dir| unwritable(&RealDisk::new(), dir).1));
+        checked.extend(settings.telemetry().debug_dir().and_then(|dir| unwritable(&RealDisk::new(), dir).1));
         config.data_dir = dir.clone();
-        let node = Node::new(&config, Some(&settings.security));
+        let node = Node::new(&config, Some(&settings.security()));
         checked.extend(node.map_or_else(|why| vec![wrong_setting(why)], |node| node.findings(None)));
         (checked, dir)
     })

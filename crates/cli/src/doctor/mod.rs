@@ -9,7 +9,7 @@ mod machine;
 pub mod node;
 mod space;
 
-use crate::agent::args::{Flags, NAMES};
+use crate::agent::args::flags;
 use crate::connect::Connection;
 use crate::failure::{FINDINGS, Failure};
 use crate::output::{self, Output};
@@ -38,27 +38,22 @@ Examples:
   seedlog doctor --data-dir /var/lib/seedlog --bootstrap";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP, mut_args = without_settings)]
+#[command(after_help = AFTER_HELP, args = flags().map(without_settings))]
 pub struct Doctor {
     #[command(flatten)]
     pub connection: Connection,
-
-    #[command(flatten)]
-    pub node: Box<Flags>,
 }
 
 /// The help of `seedlog agent` describes the settings.
 fn without_settings(arg: Arg) -> Arg {
-    let is_setting = arg.get_long().is_some_and(|name| NAMES.contains(&name));
-    let alias = (arg.get_long() == Some("config-file")).then_some("config");
-    arg.hide(is_setting).aliases(alias)
+    if arg.get_id() == "config-file" { arg.alias("config") } else { arg.hide(true) }
 }
 
 pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Result<ExitCode, Failure> {
     let given = given.subcommand_matches("doctor").expect("the subcommand is `doctor`");
-    let is_flag = |name: &str| given.value_source(&name.replace('-', "_")) == Some(ValueSource::CommandLine);
-    let (findings, checked) = if NAMES.iter().chain(&["config-file"]).any(|name| is_flag(name)) {
-        let found = configuration::findings(&args.node, given).await;
+    let is_given = |flag: Arg| given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine);
+    let (findings, checked) = if flags().any(is_given) {
+        let found = configuration::findings(given).await;
         let found = found.into_iter().map(|finding| Located { node: None, finding });
         (found.collect(), "the configuration and this machine".to_owned())
     } else {

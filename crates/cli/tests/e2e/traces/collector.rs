@@ -1,19 +1,15 @@
 //! A stand-in for an OpenTelemetry collector. It keeps the spans that it gets.
 
-use seedlog_trace::otlp::messages::{
-    Any, ExportTraceServiceRequest, ExportTraceServiceResponse, KeyValue, Span, StatusCode,
-};
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
+use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
+use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::trace::v1::{Span, status::StatusCode};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
 use std::time::Instant;
-use tonic::codegen::{BoxFuture, Service, http};
-use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use tonic::{Request, Response, Status, body::Body};
-use tonic_prost::ProstCodec;
+use tonic::{Request, Response, Status};
 
 /// A span, and the program that sent it.
 #[derive(Debug, Clone)]
@@ -38,8 +34,9 @@ impl Received {
 
 fn attributes(all: &[KeyValue]) -> BTreeMap<String, String> {
     let shown = |one: &KeyValue| match one.value.clone()?.value? {
-        Any::Text(text) => Some((one.key.clone(), text)),
-        Any::Number(number) => Some((one.key.clone(), number.to_string())),
+        Value::StringValue(text) => Some((one.key.clone(), text)),
+        Value::IntValue(number) => Some((one.key.clone(), number.to_string())),
+        _ => None,
     };
     all.iter().filter_map(shown).collect()
 }
@@ -55,7 +52,7 @@ impl Collector {
         let collector = Collector::default();
         let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
         let endpoint = format!("http://{}", incoming.local_addr().unwrap());
-        tokio::spawn(Server::builder().add_service(collector.clone()).serve_with_incoming(incoming));
+        tokio::spawn(Server::builder().add_service(TraceServiceServer::new(collector.clone())).serve_with_incoming(incoming));
         (collector, endpoint)
     }
 
@@ -81,34 +78,13 @@ impl Collector {
     }
 }
 
-impl NamedService for Collector {
-    const NAME: &'static str = "opentelemetry.proto.collector.trace.v1.TraceService";
-}
-
-impl Service<http::Request<Body>> for Collector {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<http::Response<Body>, Infallible>;
-
-    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        assert_eq!(request.uri().path(), format!("/{}/Export", Self::NAME));
-        let export = Export(self.clone());
-        Box::pin(async move { Ok(Grpc::new(ProstCodec::default()).unary(export, request).await) })
-    }
-}
-
-struct Export(Collector);
-
-impl UnaryService<ExportTraceServiceRequest> for Export {
-    type Response = ExportTraceServiceResponse;
-    type Future = BoxFuture<Response<ExportTraceServiceResponse>, Status>;
-
-    fn call(&mut self, request: Request<ExportTraceServiceRequest>) -> Self::Future {
-        let mut received = self.0.spans.lock().unwrap();
+#[tonic::async_trait]
+impl TraceService for Collector {
+    async fn export(
+        &self,
+        request: Request<ExportTraceServiceRequest>,
+    ) -> Result<Response<ExportTraceServiceResponse>, Status> {
+        let mut received = self.spans.lock().unwrap();
         for of_program in request.into_inner().resource_spans {
             let mut resource = attributes(&of_program.resource.unwrap().attributes);
             assert_eq!(resource["service.name"], "seedlog");
@@ -116,6 +92,6 @@ impl UnaryService<ExportTraceServiceRequest> for Export {
             let spans = of_program.scope_spans.into_iter().flat_map(|scope| scope.spans);
             received.extend(spans.map(|span| Received { from: from.clone(), span }));
         }
-        Box::pin(async { Ok(Response::new(ExportTraceServiceResponse::default())) })
+        Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }

@@ -1,23 +1,18 @@
 //! The export to a collector with OTLP over gRPC. The collector gets each batch once.
 
-pub mod messages;
-
 use crate::span::{Kind, Span, Value};
-use messages::{
-    Any, AnyValue, ExportTraceServiceRequest, ExportTraceServiceResponse, KeyValue, Resource, ResourceSpans,
-    ScopeSpans, SpanKind, StatusCode,
-};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::{self as otlp, span::SpanKind, status::StatusCode};
 use seedlog_runtime::clock;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
+use tonic::Status;
 use tonic::transport::{self, Channel};
-use tonic::{Request, Status};
-use tonic_prost::ProstCodec;
 
-const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 /// How long the collector may take for a batch.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
@@ -65,7 +60,7 @@ impl fmt::Display for Endpoint {
 
 pub struct Collector {
     endpoint: Endpoint,
-    client: Grpc<Channel>,
+    client: TraceServiceClient<Channel>,
     resource: Resource,
     /// Whether the last batch failed.
     fails: bool,
@@ -78,8 +73,8 @@ impl Collector {
             attribute("service.instance.id", instance.into()),
             attribute("service.version", env!("CARGO_PKG_VERSION").into()),
         ];
-        let client = Grpc::new(endpoint.endpoint.connect_lazy());
-        Collector { endpoint, client, resource: Resource { attributes }, fails: false }
+        let client = TraceServiceClient::new(endpoint.endpoint.connect_lazy());
+        Collector { endpoint, client, resource: Resource { attributes, ..Resource::default() }, fails: false }
     }
 
     /// Returns how many spans the collector did not take.
@@ -108,18 +103,13 @@ impl Collector {
     }
 
     async fn export(&mut self, spans: Vec<Span>) -> Result<usize, Status> {
-        let request = Request::new(request(self.resource.clone(), spans));
-        self.client.ready().await.map_err(|error| Status::unavailable(reason(&error)))?;
-        let codec = ProstCodec::<ExportTraceServiceRequest, ExportTraceServiceResponse>::default();
-        let answer = self.client.unary(request, PathAndQuery::from_static(EXPORT), codec).await?;
+        let spans = otlp::ScopeSpans { spans: spans.into_iter().map(to_otlp).collect(), ..Default::default() };
+        let resource = Some(self.resource.clone());
+        let spans = otlp::ResourceSpans { resource, scope_spans: vec![spans], ..Default::default() };
+        let answer = self.client.export(ExportTraceServiceRequest { resource_spans: vec![spans] }).await?;
         let refused = answer.into_inner().partial_success.map_or(0, |partial| partial.rejected_spans);
         Ok(usize::try_from(refused).unwrap_or(0))
     }
-}
-
-fn request(resource: Resource, spans: Vec<Span>) -> ExportTraceServiceRequest {
-    let scope_spans = vec![ScopeSpans { spans: spans.into_iter().map(to_otlp).collect() }];
-    ExportTraceServiceRequest { resource_spans: vec![ResourceSpans { resource: Some(resource), scope_spans }] }
 }
 
 /// The innermost error, which names the cause, such as a refused connection.
@@ -133,20 +123,20 @@ fn reason(error: &dyn std::error::Error) -> String {
 
 fn attribute(key: &str, value: Value) -> KeyValue {
     let value = match value {
-        Value::Text(text) => Any::Text(text.to_string()),
-        Value::Number(number) => Any::Number(number as i64),
+        Value::Text(text) => any_value::Value::StringValue(text.to_string()),
+        Value::Number(number) => any_value::Value::IntValue(number as i64),
     };
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }) }
+    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
-fn to_otlp(span: Span) -> messages::Span {
+fn to_otlp(span: Span) -> otlp::Span {
     let kind = match span.kind {
         Kind::Internal => SpanKind::Internal,
         Kind::Server => SpanKind::Server,
         Kind::Client => SpanKind::Client,
     };
     let parent = span.parent_id;
-    messages::Span {
+    otlp::Span {
         trace_id: span.trace_id.to_be_bytes().to_vec(),
         span_id: span.span_id.to_be_bytes().to_vec(),
         parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
@@ -156,14 +146,14 @@ fn to_otlp(span: Span) -> messages::Span {
         start_time_unix_nano: span.start_ns,
         end_time_unix_nano: span.end_ns,
         attributes: span.attributes.into_iter().map(|(key, value)| attribute(key, value)).collect(),
-        status: span.error.map(|message| messages::Status { message, code: StatusCode::Error.into() }),
+        status: span.error.map(|message| otlp::Status { message, code: StatusCode::Error.into() }),
+        ..otlp::Span::default()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prost::Message as _;
 
     #[test]
     fn an_endpoint_is_a_plain_address_of_http() {
@@ -190,9 +180,8 @@ mod tests {
         }
     }
 
-    /// The bytes are those of the Python package `opentelemetry-proto` for the same message.
     #[test]
-    fn a_message_has_the_bytes_that_other_programs_expect() {
+    fn ids_are_big_endian_and_a_root_has_no_parent() {
         let span = Span {
             trace_id: 1,
             span_id: 2,
@@ -207,14 +196,8 @@ mod tests {
         };
         let root = Span { parent_id: 0, ..span.clone() };
         assert!(to_otlp(root).parent_span_id.is_empty());
-        let request = request(Resource { attributes: vec![attribute("k", "v".into())] }, vec![span]);
-        let bytes: String = request.encode_to_vec().iter().map(|byte| format!("{byte:02x}")).collect();
-        let wanted = "\
-            0a6a0a0a0a080a016b12030a0176125c125a0a10000000000000000000000000000000011208000000000000\
-            00021a03613d31220800000000000000032a0473796e6330033904000000000000004105000000000000004a\
-            0b0a05696e646578120218067a0612026e6f1802";
-        assert_eq!(bytes, wanted);
-        let answer = ExportTraceServiceResponse::decode(&b"\x0a\x02\x08\x07"[..]).unwrap();
-        assert_eq!(answer.partial_success.map(|partial| partial.rejected_spans), Some(7));
+        let sent = to_otlp(span);
+        assert_eq!((sent.trace_id[15], sent.span_id[7], sent.parent_span_id[7]), (1, 2, 3));
+        assert_eq!((sent.kind(), sent.status.map(|it| it.code())), (SpanKind::Client, Some(StatusCode::Error)));
     }
 }

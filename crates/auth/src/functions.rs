@@ -1,0 +1,34 @@
+//! The functions that a matcher may call, besides `g`.
+//!
+//! They replace those of casbin 2.20, whose `keyMatch` panics on a name with other letters than ASCII, and whose
+//! `regexMatch` compiles its pattern for each call and panics on a wrong one.
+
+use casbin::function_map::{OperatorFunction, dynamic_to_str};
+use casbin::rhai::Dynamic;
+use regex::Regex;
+use std::collections::BTreeMap;
+use std::sync::{PoisonError, RwLock};
+
+pub const FUNCTIONS: [(&str, OperatorFunction); 2] =
+    [("keyMatch", OperatorFunction::Arg2(key_match)), ("regexMatch", OperatorFunction::Arg2(regex_match))];
+
+/// The patterns of all policies so far. casbin's functions have no state of their own.
+static PATTERNS: RwLock<BTreeMap<String, Regex>> = RwLock::new(BTreeMap::new());
+
+/// Compiles a pattern for `regexMatch`, which matches nothing with any other pattern.
+pub fn add_pattern(pattern: &str) -> Result<(), String> {
+    let compiled = Regex::new(pattern).map_err(|error| format!("{pattern:?} is no regular expression: {error}"))?;
+    PATTERNS.write().unwrap_or_else(PoisonError::into_inner).insert(pattern.to_owned(), compiled);
+    Ok(())
+}
+
+/// A `*` in the pattern stands for any rest.
+fn key_match(key: Dynamic, pattern: Dynamic) -> Dynamic {
+    let (key, pattern) = (dynamic_to_str(&key), dynamic_to_str(&pattern));
+    pattern.split_once('*').map_or(key == pattern, |(start, _)| key.starts_with(start)).into()
+}
+
+fn regex_match(text: Dynamic, pattern: Dynamic) -> Dynamic {
+    let patterns = PATTERNS.read().unwrap_or_else(PoisonError::into_inner);
+    patterns.get(&*dynamic_to_str(&pattern)).is_some_and(|it| it.is_match(&dynamic_to_str(&text))).into()
+}
