@@ -119,7 +119,7 @@ resources:
   limits:
     memory: 1Gi
 
-# The time for a stop. A node needs a few seconds to hand over the leadership and to finish the requests in progress.
+# The time for a stop. A node needs a few seconds to transfer the leadership and to finish the requests in progress.
 terminationGracePeriodSeconds: 30
 
 serviceAccount:

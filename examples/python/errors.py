@@ -1,4 +1,4 @@
-"""Makes common mistakes and prints the server's answer to each: code, reason and facts for programs, and a message for
+"""Makes common mistakes and prints the node's answer to each: code, reason and facts for programs, and a message for
 people. The program writes two records to the topic `errors`.
 
     python errors.py 127.0.0.1:8400

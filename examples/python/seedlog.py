@@ -1,4 +1,4 @@
-"""What a client needs besides the stubs: TLS, the choice of a server, error details, and retries that never write a
+"""What a client needs besides the stubs: TLS, the choice of a node, error details, and retries that never write a
 record twice."""
 
 import argparse
@@ -16,7 +16,7 @@ from grpc_status import rpc_status
 from log.v1 import admin_pb2, admin_pb2_grpc, log_pb2_grpc
 from log.v1 import log_pb2 as pb
 
-# The limit of one attempt. A server waits 5 s for a leader and then reports that nothing was written; the client must
+# The limit of one attempt. A node waits 5 s for a leader and then reports that nothing was written; the client must
 # wait longer to receive this answer.
 TRY_SECONDS = 6.0
 # The limit of all attempts of a call together.
@@ -24,9 +24,9 @@ CALL_SECONDS = 30.0
 PAUSE_SECONDS = 0.2
 
 CHANNEL_OPTIONS = [
-    # A server's messages have up to 8 MiB. The default limit of grpc is 4 MiB.
+    # A node's messages have up to 8 MiB. The default limit of grpc is 4 MiB.
     ("grpc.max_receive_message_length", 8 << 20),
-    # Reconnect soon after a server has restarted.
+    # Reconnect soon after a node has restarted.
     ("grpc.max_reconnect_backoff_ms", 1000),
     # A tail notices when its connection is dead.
     ("grpc.keepalive_time_ms", 10_000),
@@ -36,14 +36,14 @@ CHANNEL_OPTIONS = [
 
 
 class LogError(Exception):
-    """A call that failed. `reason` comes from the server, such as OFFSET_OUT_OF_RANGE, with its `facts`; it is empty if
-    no server answered. `maybe_written`: the records may be in the log although the call failed."""
+    """A call that failed. `reason` comes from the node, such as OFFSET_OUT_OF_RANGE, with its `facts`; it is empty if
+    no node answered. `maybe_written`: the records may be in the log although the call failed."""
 
-    # Nothing was written, and another attempt may succeed, at this server or at another one.
+    # Nothing was written, and another attempt may succeed, at this node or at another one.
     PASSING = {"NO_LEADER", "NOT_READY", "STARTING", "BEING_REPAIRED", "SHUTTING_DOWN", "DISK_FULL"}
-    # The server does not know whether the records were written.
+    # The node does not know whether the records were written.
     OPEN = {"OUTCOME_UNKNOWN", "INTERNAL"}
-    # The server refused the call before it read the records.
+    # The node refused the call before it read the records.
     REFUSED = {
         grpc.StatusCode.INVALID_ARGUMENT,
         grpc.StatusCode.UNIMPLEMENTED,
@@ -64,7 +64,7 @@ class LogError(Exception):
 
     @property
     def is_passing(self) -> bool:
-        """The cause is a server or the connection, not the request."""
+        """The cause is a node or the connection, not the request."""
         return self.reason in self.PASSING or self.maybe_written
 
 
@@ -88,13 +88,13 @@ def credentials() -> grpc.ChannelCredentials | None:
 
 
 class Log:
-    """A cluster. `addresses` are those of one or more of its servers (`host:port`). They name the other servers. Writes
-    go to the leader, and reads to all servers in turn."""
+    """A cluster. `addresses` are those of one or more of its nodes (`host:port`). They name the other nodes. Writes
+    go to the leader, and reads to all nodes in turn."""
 
     def __init__(self, *addresses: str):
         self._given, self._credentials = addresses, credentials()
         self._channels: dict[str, grpc.Channel] = {}
-        # Names the cluster that answered first. A server of another cluster refuses calls with this metadata.
+        # Names the cluster that answered first. A node of another cluster refuses calls with this metadata.
         self._cluster: list[tuple[str, str]] = []
         self._leader, self._servers = addresses[0], itertools.cycle(addresses)
         self._find_servers()
@@ -109,7 +109,7 @@ class Log:
         return service(self._channels[address])
 
     def _find_servers(self) -> None:
-        """Asks which servers the cluster has and which one leads. If no server answers, everything stays as it is."""
+        """Asks which nodes the cluster has and which one leads. If no node answers, everything stays as it is."""
         for address in dict.fromkeys([*self._channels, *self._given]):
             try:
                 servers = self._stub(address).GetServers(pb.GetServersRequest(), TRY_SECONDS, self._cluster).servers
@@ -136,9 +136,9 @@ class Log:
         ).producer_id
 
     def produce(self, topic: str, records: list[pb.Record], **fields) -> pb.ProduceResponse:
-        """Appends the records to one partition. When this returns, a majority of the servers has synced them.
+        """Appends the records to one partition. When this returns, a majority of the nodes has synced them.
 
-        `fields` are further fields of ProduceRequest. Without a `partition`, the server chooses one by the key. If the
+        `fields` are further fields of ProduceRequest. Without a `partition`, the node chooses one by the key. If the
         outcome is unknown, the call is repeated only with a `producer_id`."""
         request = pb.ProduceRequest(topic=topic, records=records, **fields)
         repeatable = bool(request.producer_id)
@@ -152,7 +152,7 @@ class Log:
 
     def tail(self, topic: str, partition: int, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
-        server."""
+        node."""
         request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=1000)
         failing_since = None
         while True:

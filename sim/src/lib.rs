@@ -36,6 +36,8 @@ mod messages;
 #[cfg(madsim)]
 mod mirrored;
 #[cfg(madsim)]
+mod policy;
+#[cfg(madsim)]
 pub mod run;
 #[cfg(madsim)]
 mod supervisor;

@@ -1,8 +1,8 @@
 //! A simulated machine: it runs one agent on its own disk, and can crash, lose power and restart.
 
-use crate::access::PolicyDisk;
 use crate::checks::cuts::Cuts;
 use crate::plan::{Config, MESSAGE_OVERHEAD_BYTES, Plan};
+use crate::policy::PolicyDisk;
 use crate::supervisor::gossip_keys;
 use crate::world::World;
 use madsim::net::NetSim;

@@ -30,7 +30,7 @@ use std::time::{Duration, UNIX_EPOCH};
 pub const CONVERGE: Duration = Duration::from_secs(20);
 
 /// How often the nodes are observed. They are also observed before each crash.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// The result of a run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     seedlog_runtime::sim::set_identities(access::identity);
     world.lock().to_next_version = plan.to_next_version;
     if !plan.previous_version.is_empty() || plan.faults.iter().any(|it| matches!(it.fault, Fault::Upgrade { .. })) {
-        versions::tell_apart(&world);
+        versions::distinguish(&world);
     }
     if options.record {
         // Only for the first cluster.
@@ -304,9 +304,7 @@ impl Site {
         if madsim::time::timeout(left, finish).await.is_err() {
             world.complain("liveness", "after heal the log could not be read to its end in time");
         }
-        if madsim::time::timeout(CONVERGE, clients.group_catches_up(plan, world)).await.is_err() {
-            world.complain("groups", "after heal the group did not commit all records in time");
-        }
+        clients.group_catches_up(plan, world, CONVERGE).await;
         // The history of a mirror's destination lacks the mirrored topics.
         if plan.site == 0 && !world.complained() {
             free_the_space(plan, world, supervisor).await;
@@ -352,7 +350,7 @@ impl Site {
 
 /// Checks gossip while no fault is left and single messages are lost.
 async fn see_each_other(world: &World) {
-    const LOOK_EVERY: Duration = Duration::from_millis(50);
+    const POLL_EVERY: Duration = Duration::from_millis(50);
     let views = || -> Views {
         let agents = world.agents();
         let seen = agents.iter().filter_map(|(_, agent)| {
@@ -368,7 +366,7 @@ async fn see_each_other(world: &World) {
     };
     let all_seen = async {
         while gossip::blind(&views()).is_some() {
-            madsim::time::sleep(LOOK_EVERY).await;
+            madsim::time::sleep(POLL_EVERY).await;
         }
     };
     if madsim::time::timeout(Duration::from_millis(gossip::SEEN_MAX_MS), all_seen).await.is_err()
@@ -384,7 +382,7 @@ async fn see_each_other(world: &World) {
             let (observer, missing) = (number(observer), number(missing));
             return world.complain("gossip", format!("node {observer} declares node {missing} dead, although it runs"));
         }
-        madsim::time::sleep(LOOK_EVERY).await;
+        madsim::time::sleep(POLL_EVERY).await;
     }
 }
 
@@ -406,7 +404,7 @@ async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
             if now_ns() - began > CONVERGE.as_nanos() as u64 {
                 return world.complain("space", format!("long after heal, node {} {what}", machine.number));
             }
-            madsim::time::sleep(10 * LOOK_EVERY).await;
+            madsim::time::sleep(10 * POLL_EVERY).await;
         }
     }
 }
@@ -437,7 +435,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
     let partition = loop {
         match partition(agent, place) {
             Some(partition) => break partition,
-            None => madsim::time::sleep(LOOK_EVERY).await,
+            None => madsim::time::sleep(POLL_EVERY).await,
         }
     };
     let (_, end) = world.lock().history[place].last_range;
@@ -460,7 +458,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
 /// Observes the nodes until the run ends.
 async fn watch(world: World) {
     loop {
-        madsim::time::sleep(LOOK_EVERY).await;
+        madsim::time::sleep(POLL_EVERY).await;
         world.observe();
     }
 }
@@ -468,7 +466,7 @@ async fn watch(world: World) {
 /// The same for where the log of a single node starts.
 async fn watch_the_start(world: World) {
     loop {
-        madsim::time::sleep(LOOK_EVERY).await;
+        madsim::time::sleep(POLL_EVERY).await;
         world.observe_start();
     }
 }

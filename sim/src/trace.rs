@@ -69,9 +69,9 @@ impl Trace {
             self.unknown.get_or_insert_with(|| line.clone());
         }
         let subject = meaning.map_or(Subject::World, |(subject, _)| subject);
-        let told = format!("{:>12.6}s  {}{line}", at_ns as f64 / 1e9, self.name);
+        let shown = format!("{:>12.6}s  {}{line}", at_ns as f64 / 1e9, self.name);
         if self.echo {
-            eprintln!("{told}");
+            eprintln!("{shown}");
         }
         if let Some(all) = &mut self.all {
             all.push((at_ns, line));
@@ -80,7 +80,7 @@ impl Trace {
         if last.len() == self.keep {
             last.pop_front();
         }
-        last.push_back((self.count, told));
+        last.push_back((self.count, shown));
     }
 
     pub fn hash(&self) -> Hash {
@@ -106,7 +106,7 @@ impl Trace {
         let of_them = self.last.iter().filter(|(subject, _)| concerned(**subject));
         let mut events: Vec<&(u64, String)> = of_them.flat_map(|(_, events)| events).collect();
         events.sort();
-        events.into_iter().map(|(_, told)| told.clone()).collect()
+        events.into_iter().map(|(_, shown)| shown.clone()).collect()
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
         }
         (0..9).for_each(|at_ns| trace.event(at_ns, "node 3 started".to_owned()));
         let last = trace.last_of(concerned("node 1 has it, and consumer 100 does not", |_| None));
-        let lines: Vec<&str> = last.iter().map(|told| &told[15..]).collect();
+        let lines: Vec<&str> = last.iter().map(|shown| &shown[15..]).collect();
         assert_eq!(lines, ["node 1 restarts", "node 1 started", "heal"]);
         assert_eq!(trace.last_of(|subject| subject == Subject::Node(3)).len(), 2);
         assert_eq!(trace.unknown(), None);

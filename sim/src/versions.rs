@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use tonic::Status;
 
 /// From now on, `world` decides which nodes are of the older version.
-pub fn tell_apart(world: &World) {
+pub fn distinguish(world: &World) {
     set_versions(Mixed { world: world.clone(), last: Released::last() });
 }
 

@@ -16,7 +16,7 @@ use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
 use seedlog_log::{EntryId, FeatureLevel};
-use seedlog_raft::{Observation, Partition, Role, Unready};
+use seedlog_raft::{Observation, Partition, Unready};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -70,7 +70,7 @@ pub struct Inner {
     /// By term: what was acknowledged and trimmed before its leader was elected. Every node that follows this leader
     /// must have at least that.
     floors: BTreeMap<u64, Floors>,
-    looked: Floors,
+    last_floors: Floors,
     /// The highest offset that a crashed node had applied. Messages from before the crash may still arrive.
     applied_before: BTreeMap<Place, u64>,
     /// The most that a node has relocated, in bytes.
@@ -197,7 +197,7 @@ impl World {
             in_flight_bytes_max: usize::MAX,
             said: BTreeMap::new(),
             floors: BTreeMap::new(),
-            looked: Floors::new(),
+            last_floors: Floors::new(),
             applied_before: BTreeMap::new(),
             relocated_bytes: 0,
             old_topic: plan.old_topic(),
@@ -275,9 +275,9 @@ impl World {
 
     /// The leader with the newest term, according to the nodes themselves.
     pub fn leader(&self) -> Option<(u32, Arc<Agent>)> {
-        let status = |agent: &Arc<Agent>| agent.node().monitor().status();
-        let leading = self.agents().into_iter().filter(|(_, agent)| status(agent).role == Role::Leader);
-        leading.max_by_key(|(_, agent)| status(agent).term)
+        let inner = self.lock();
+        let leading = inner.agents.iter().filter_map(|it| Some((it.1.node().monitor().leads()?, it)));
+        leading.max_by_key(|(term, _)| *term).map(|(_, (number, agent))| (*number, agent.clone()))
     }
 
     /// Whether this node follows another leader.
@@ -409,7 +409,7 @@ impl World {
             recording.hold("raft", now_ns(), terms(&numbered));
         }
         let in_flight_bytes_max = inner.in_flight_bytes_max;
-        let Inner { raft, availability, served, readiness, stalled_disk, health, floors, looked, history, .. } =
+        let Inner { raft, availability, served, readiness, stalled_disk, health, floors, last_floors, history, .. } =
             &mut *inner;
         let knows_all = |node: &Observation| node.voters.len() == 1 && node.voters[0].len() == size;
         let knowing = numbered.iter().filter(|(_, node)| knows_all(node)).map(|(number, _)| *number).collect();
@@ -422,9 +422,9 @@ impl World {
         let seen = raft.see(&nodes);
         if raft.term() > term {
             // The leader was elected since the last look.
-            floors.insert(raft.term(), looked.clone());
+            floors.insert(raft.term(), last_floors.clone());
         }
-        *looked = floors_of(history);
+        *last_floors = floors_of(history);
         for (rare, node_id) in raft.take_rare() {
             let number = inner.node_of(node_id);
             inner.count_on(rare, number);
@@ -460,7 +460,7 @@ impl World {
 
     /// The term of the leader, or 0.
     pub fn term(&self) -> u64 {
-        self.leader().map_or(0, |(_, agent)| agent.node().monitor().status().term)
+        self.leader().and_then(|(_, agent)| agent.node().monitor().leads()).unwrap_or(0)
     }
 
     /// Checks what the running nodes did since the last look. `seen` are their states now.

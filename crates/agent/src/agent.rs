@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How long a stopping leader waits for another node to take over. Without a successor, the other voters elect one.
-const HANDOVER_MAX: Duration = Duration::from_secs(1);
+const TRANSFER_MAX: Duration = Duration::from_secs(1);
 
 /// A running node. Dropping it stops nothing: call [`Agent::shutdown`].
 pub struct Agent {
@@ -156,7 +156,7 @@ impl Agent {
         }
     }
 
-    /// Stops the node: refuses records, hands the leadership over, accepts no more connections, finishes open requests,
+    /// Stops the node: refuses records, transfers the leadership, accepts no more connections, finishes open requests,
     /// syncs, and releases ports and data directory. A second call returns at once. The node stays a member.
     pub async fn shutdown(&self) {
         self.stop(false).await;
@@ -168,12 +168,12 @@ impl Agent {
         let status = self.node.monitor().status();
         let others_vote = status.members.iter().any(|member| member.voter && member.node_id != status.node_id);
         if status.role == Role::Leader && others_vote {
-            match clock::timeout(HANDOVER_MAX, self.node.membership().transfer_leader(None)).await {
+            match clock::timeout(TRANSFER_MAX, self.node.membership().transfer_leader(None)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
                     tracing::info!(%error, "no other node took over the leadership")
                 }
-                Err(_) => tracing::info!("no other node took over the leadership within {HANDOVER_MAX:?}"),
+                Err(_) => tracing::info!("no other node took over the leadership within {TRANSFER_MAX:?}"),
             }
         }
         serving.closing.set();

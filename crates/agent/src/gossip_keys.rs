@@ -2,8 +2,8 @@
 
 use seedlog_gossip::{BadKeys, Keys};
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::followed_files::{FollowedFiles, Unreadable};
 use seedlog_runtime::watch;
+use seedlog_runtime::watched_files::{Unreadable, WatchedFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub enum BadKeyFile {
 /// # Errors
 /// If the file cannot be read, or a line is no key.
 pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
-    let (mut file, read) = FollowedFiles::open(disk, vec![path.clone()]).await?;
+    let (mut file, read) = WatchedFiles::open(disk, vec![path.clone()]).await?;
     let (sender, keys) = watch::channel(parse(&path, &read)?);
     drop(seedlog_runtime::spawn(async move {
         loop {

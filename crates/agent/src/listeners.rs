@@ -93,7 +93,7 @@ impl Bound {
 }
 
 /// Listeners that serve until `closing` is set. A stopping node sets it later than the signal that the services get: to
-/// hand over the leadership or leave the cluster, the node must answer its peers.
+/// transfer the leadership or leave the cluster, the node must answer its peers.
 pub struct Listeners {
     pub rpc_addr: SocketAddr,
     pub http_addr: Option<SocketAddr>,

@@ -67,11 +67,11 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
 }
 
 /// Tells the other nodes the cluster's feature level, for those that want to join.
-pub async fn tell_level(node: Node, gossip: Gossip) {
-    let mut told = FeatureLevel::FIRST;
-    while let Some(level) = node.membership().level_above(told).await {
+pub async fn publish_level(node: Node, gossip: Gossip) {
+    let mut published = FeatureLevel::FIRST;
+    while let Some(level) = node.membership().level_above(published).await {
         gossip.set_cluster_level(level.0);
-        told = level;
+        published = level;
     }
 }
 
@@ -88,7 +88,7 @@ pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut seen: watch::
             let first = FeatureLevel::FIRST;
             return node.fail(format!("the cluster has feature level {old}, and this version needs at least {first}"));
         }
-        if node.membership().follows_level(FeatureLevel(levels.unwrap_or_default())).is_err()
+        if node.membership().supports_level(FeatureLevel(levels.unwrap_or_default())).is_err()
             || seen.changed().await.is_err()
         {
             return;

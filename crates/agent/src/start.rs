@@ -9,7 +9,7 @@ use crate::gossip_view::gossip_view;
 use crate::ids::{new_cluster_id, new_node_id};
 use crate::listeners::{Bound, Listeners};
 use crate::membership::{
-    note_member, stop_if_name_taken, tell_level, update_addresses, watch_cluster_level, watch_for_copies,
+    note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
 };
 use crate::names;
 use seedlog_gossip::{Gossip, Member};
@@ -133,8 +133,8 @@ async fn start_node(
         ..StartContext::default()
     };
     if let Some(gossip) = &gossip {
-        let following = update_addresses(context.addresses.clone(), identity.cluster_id, gossip.members());
-        drop(seedlog_runtime::spawn(following));
+        let updating = update_addresses(context.addresses.clone(), identity.cluster_id, gossip.members());
+        drop(seedlog_runtime::spawn(updating));
     }
     let repairing = context.repairing.subscribe();
     let node = select! {
@@ -154,10 +154,10 @@ async fn start_node(
         drop(seedlog_runtime::spawn(autopilot::run(node.clone(), seen, grace)));
         drop(seedlog_runtime::spawn(watch_for_copies(node.clone(), gossip.members())));
         drop(seedlog_runtime::spawn(stop_if_name_taken(node.clone(), gossip.members())));
-        drop(seedlog_runtime::spawn(tell_level(node.clone(), gossip.clone())));
+        drop(seedlog_runtime::spawn(publish_level(node.clone(), gossip.clone())));
         drop(seedlog_runtime::spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
     }
-    let heard: seedlog_server::Gossip = match &gossip {
+    let gossip_view: seedlog_server::Gossip = match &gossip {
         Some(gossip) => {
             let (members, count) = (gossip.members(), gossip.counter());
             Box::new(move || gossip_view(&members.borrow(), count()))
@@ -165,7 +165,7 @@ async fn start_node(
         None => Box::new(GossipView::default),
     };
     let (limits, acl, advertised) = (config.limits.clone(), config.acl.clone(), advertised.to_owned());
-    let service = Service::new(node.clone(), identity.cluster_id, advertised, limits, stopping, heard, acl)
+    let service = Service::new(node.clone(), identity.cluster_id, advertised, limits, stopping, gossip_view, acl)
         .with_program(config.program.clone())
         .with_auto_create_topics(config.auto_create_topics)
         .with_kafka_partitions(config.kafka_partitions)

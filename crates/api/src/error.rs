@@ -72,22 +72,22 @@ pub enum ApiError {
     /// Nothing was written.
     #[error("no leader at the moment, try again")]
     NoLeader,
-    /// The server reaches no majority of the voters, was removed from the cluster, or has a stalled disk or no memory for
+    /// The node reaches no majority of the voters, was removed from the cluster, or has a stalled disk or no memory for
     /// the request. Nothing was written.
-    #[error("this server is not ready: {what}")]
+    #[error("this node is not ready: {what}")]
     NotReady { what: String },
-    /// The call names another cluster than the server's. Offsets and producers of one cluster mean nothing in another
+    /// The call names another cluster than the node's. Offsets and producers of one cluster mean nothing in another
     /// one, also if that one was restored from a backup. Nothing was read or written.
-    #[error("another cluster answers: this server belongs to {found}, and the expected cluster is {expected}")]
+    #[error("another cluster answers: this node belongs to {found}, and the expected cluster is {expected}")]
     OtherCluster { expected: String, found: String },
     /// The node does not serve yet. Nothing was written.
-    #[error("this server does not serve yet: {what}")]
+    #[error("this node does not serve yet: {what}")]
     Starting { what: String },
-    /// The requested records are damaged on this server, which is repairing them. Other servers have them.
-    #[error("this server is repairing its log; try another one: {what}")]
+    /// The requested records are damaged on this node, which is repairing them. Other nodes have them.
+    #[error("this node is repairing its log; try another one: {what}")]
     BeingRepaired { what: String },
     /// The node is stopping. Nothing was written.
-    #[error("this server is shutting down; try another one")]
+    #[error("this node is shutting down; try another one")]
     ShuttingDown,
     /// The node lost track of the request while it was under way: it may have been written, may be written later, or
     /// never.
@@ -98,10 +98,10 @@ pub enum ApiError {
         "the disk is full: the request needs {wanted_bytes} bytes, {free_bytes} are free, and {reserve_bytes} must stay free"
     )]
     DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 },
-    /// The text does not have the form of a server's id.
-    #[error("{id:?} is not a server id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
+    /// The text does not have the form of a node's id.
+    #[error("{id:?} is not a node id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
     BadServerId { id: String },
-    #[error("there is no server {id} in this cluster")]
+    #[error("there is no node {id} in this cluster")]
     UnknownServer { id: String },
     #[error("server {id} is not a voter, so it cannot lead")]
     NotAVoter { id: String },

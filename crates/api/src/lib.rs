@@ -13,10 +13,10 @@ pub use error::ApiError;
 pub const LEADER: &str = "seedlog-leader";
 
 /// The metadata of a request, or its HTTP header, with the id of the cluster that the caller expects: 32 hex digits. A
-/// server of another cluster answers with [`ApiError::OtherCluster`].
+/// node of another cluster answers with [`ApiError::OtherCluster`].
 pub const CLUSTER: &str = "seedlog-cluster";
 
-/// The binary metadata of an answer to `GetServers` for a caller without rights: why the server refuses all other
+/// The binary metadata of an answer to `GetServers` for a caller without rights: why the node refuses all other
 /// calls.
 pub const REFUSAL: &str = "seedlog-refusal-bin";
 

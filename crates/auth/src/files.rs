@@ -3,7 +3,7 @@
 use crate::acl::{Acl, WeakAcl};
 use crate::rules::BadPolicy;
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::followed_files::{FollowedFiles, Unreadable};
+use seedlog_runtime::watched_files::{Unreadable, WatchedFiles};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -31,11 +31,11 @@ impl Acl {
     /// If a file cannot be read, or has a mistake.
     pub async fn open(disk: Arc<dyn Disk>, files: Files) -> Result<Acl, BadFile> {
         let paths = vec![files.model.clone(), files.policy.clone()];
-        let (followed, read) = FollowedFiles::open(disk, paths).await?;
+        let (watched, read) = WatchedFiles::open(disk, paths).await?;
         let [model, policy] = texts(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
         let acl = acl.map_err(|error| files.bad(error))?;
-        drop(seedlog_runtime::spawn(reload(acl.downgrade(), files, followed)));
+        drop(seedlog_runtime::spawn(reload(acl.downgrade(), files, watched)));
         Ok(acl)
     }
 }
@@ -47,9 +47,9 @@ impl Files {
     }
 }
 
-async fn reload(acl: WeakAcl, files: Files, mut followed: FollowedFiles) {
+async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
     loop {
-        let read = followed.changed().await;
+        let read = watched.changed().await;
         let Some(acl) = acl.upgrade() else { return };
         let replaced = match read {
             Ok(read) => {
@@ -62,7 +62,7 @@ async fn reload(acl: WeakAcl, files: Files, mut followed: FollowedFiles) {
                 Err(error.into())
             }
         };
-        followed.note_rejection(replaced.as_ref().err());
+        watched.note_rejection(replaced.as_ref().err());
         match replaced {
             Ok(()) => tracing::info!("the new access control list is in force"),
             Err(error) => tracing::error!(%error, "the new access control list is broken; the old one stays in force"),

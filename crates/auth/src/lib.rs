@@ -8,7 +8,8 @@
 //!               model.conf, policy.csv: read at the start and after each change
 //! ```
 //!
-//! The crate `casbin` reads the model and decides. This crate knows neither gRPC nor TLS: the server asks it once for each call.
+//! The crate `casbin` reads the model and decides. This crate knows neither gRPC nor TLS: the node asks it once for
+//! each call.
 
 mod acl;
 mod action;

@@ -65,7 +65,7 @@ impl NewChunk {
     /// As [`follow`].
     pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, String> {
         let outcome = apply_next(&mut self.after, &entry)?;
-        // An entry that the server had in memory comes with the time of its leader's clock.
+        // An entry that the node had in memory comes with the time of its leader's clock.
         entry.time_ms = self.after.state.time_ms;
         put_frame(&mut self.bytes, &entry);
         Ok(outcome)

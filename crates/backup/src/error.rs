@@ -1,5 +1,3 @@
-use crate::manifest::Position;
-
 /// Why a backup was not taken, not read or not restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -23,27 +21,27 @@ pub enum Error {
     #[error("another backup to {target} is under way: wait for its end, then run this command again")]
     Busy { target: String },
     #[error(
-        "{target} has the backup of cluster {found}, and the server belongs to cluster {cluster}: use another target"
+        "{target} has the backup of cluster {found}, and the node belongs to cluster {cluster}: use another target"
     )]
     OtherCluster { target: String, found: String, cluster: String },
-    #[error("the server belongs to no cluster yet")]
+    #[error("the node belongs to no cluster yet")]
     NoCluster,
-    /// The server found no leader.
+    /// The node found no leader.
     #[error(
-        "the backup has entries up to index {}, and the server knows only those before {end_index}: ask another server",
-        backup.index - 1
+        "the backup has entries up to index {}, and the node knows only those before {end_index}: ask another node",
+        backup_end - 1
     )]
-    Behind { backup: Position, end_index: u64 },
+    Behind { backup_end: u64, end_index: u64 },
     #[error(
         "the cluster has lost committed entries: the backup has entries up to index {}, and the log does not; the \
          backup was not changed",
-        backup.index.saturating_sub(1)
+        backup_end.saturating_sub(1)
     )]
-    Diverged { backup: Position },
-    /// The server's log is damaged or too new, or an answer was.
-    #[error("cannot copy the server's log: {what}")]
+    Diverged { backup_end: u64 },
+    /// The node's log is damaged or too new, or an answer was.
+    #[error("cannot copy the node's log: {what}")]
     Log { what: String },
-    #[error("the call to the server failed: {0}")]
+    #[error("the call to the node failed: {0}")]
     Call(#[from] seedlog_client::Error),
     #[error("the backup has no log that ends {until}: {why}")]
     NotCovered { until: String, why: String },

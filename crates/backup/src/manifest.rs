@@ -1,13 +1,12 @@
 //! The file `manifest`: the list of all chunks. It has a checksum, and its body is JSON.
 
 use crate::error::Error;
-use crate::target::Target;
+use crate::target::{MANIFEST, Target};
 use bytes::Bytes;
 use seedlog_log::{Checkpoint, atomic_file};
 use serde::{Deserialize, Serialize};
 
 const MAGIC: [u8; 8] = *b"SLBACKU3";
-pub const FILE: &str = "manifest";
 pub const CHUNK_SUFFIX: &str = ".chunk";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -58,7 +57,7 @@ impl From<&Checkpoint> for Position {
 impl Manifest {
     pub async fn read(target: &mut Target) -> Result<Option<Manifest>, Error> {
         let Some(bytes) = target.read_manifest().await? else { return Ok(None) };
-        let damaged = |what: String| Error::Damaged { file: target.shown(FILE), what };
+        let damaged = |what: String| Error::Damaged { file: target.shown(MANIFEST), what };
         if bytes.starts_with(b"SLBACKU") && !bytes.starts_with(&MAGIC) {
             return Err(damaged("it has the format of another version of seedlog; use that version".to_owned()));
         }

@@ -27,11 +27,11 @@ pub struct Taken {
     pub missed_records: u64,
     /// The offsets of these records. Topics that were deleted meanwhile can be absent here.
     pub missed: Vec<Offsets>,
-    /// Whether the backup has all records that were acknowledged before it began. Otherwise the server found no leader.
+    /// Whether the backup has all records that were acknowledged before it began. Otherwise the node found no leader.
     pub is_confirmed: bool,
 }
 
-/// Copies to `target` what it does not have yet of the server's log. Calls `progress` with the number of entries that the
+/// Copies to `target` what it does not have yet of the node's log. Calls `progress` with the number of entries that the
 /// backup has, and will have.
 ///
 /// # Errors
@@ -52,7 +52,8 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = answers.next().await.ok_or_else(ended)??;
     check_cluster(&manifest, target, &cluster_id)?;
     if end_index < backup.index {
-        return Err(if confirmed { Error::Diverged { backup } } else { Error::Behind { backup, end_index } });
+        let backup_end = backup.index;
+        return Err(if confirmed { Error::Diverged { backup_end } } else { Error::Behind { backup_end, end_index } });
     }
 
     let manifest = Manifest { cluster_id, ..manifest };
@@ -121,7 +122,7 @@ impl LastEntry {
         Some(LastEntry { entry: last.clone(), before_ms })
     }
 
-    /// An entry from the server's memory has the time of its proposal, which can be lower than its append time.
+    /// An entry from the node's memory has the time of its proposal, which can be lower than its append time.
     fn is(&self, sent: Entry) -> bool {
         self.entry == Entry { time_ms: sent.time_ms.max(self.before_ms), ..sent }
     }
@@ -151,7 +152,7 @@ impl Copy<'_> {
                 self.save().await?;
                 let (end, start_records) = (self.manifest.end(), start.state.appended_records);
                 if start.next_index() <= end.index || start_records < end.records || start.state.time_ms < end.time_ms {
-                    return Err(Error::Diverged { backup: end });
+                    return Err(Error::Diverged { backup_end: end.index });
                 }
                 self.gaps.add(&self.chunk.after, &start);
                 self.chunk = NewChunk::new(start);
@@ -173,7 +174,7 @@ impl Copy<'_> {
                 Some(last) => last.is(entry),
                 None => self.chunk.after.last == Some(entry.id) && entry.time_ms <= self.chunk.after.state.time_ms,
             };
-            return if is_same { Ok(()) } else { Err(Error::Diverged { backup: self.manifest.end() }) };
+            return if is_same { Ok(()) } else { Err(Error::Diverged { backup_end: self.manifest.end().index }) };
         }
         self.gaps.fill(&self.chunk.add(entry).map_err(|what| Error::Log { what })?);
         Ok(())

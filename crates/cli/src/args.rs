@@ -139,13 +139,13 @@ pub enum GroupCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// List the servers of the cluster: which one leads, and how far the others are behind
+    /// List the nodes of the cluster: which one leads, and how far the others are behind
     Nodes(crate::servers::Servers),
-    /// Remove a server from the cluster
+    /// Remove a node from the cluster
     Remove(crate::change::Remove),
-    /// Replace a voter with another server
+    /// Replace a voter with another node
     Replace(crate::change::Replace),
-    /// Make another server the leader
+    /// Make another node the leader
     TransferLeader(crate::change::TransferLeader),
     /// Raise the cluster's feature level after an upgrade of all nodes
     RaiseLevel(crate::change::RaiseLevel),
@@ -155,7 +155,7 @@ pub enum ClusterCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// Ask whether a server answers
+    /// Ask whether a node answers
     Ping(crate::ping::Ping),
     /// Check the log of a running node and repair damage
     Scrub(crate::scrub::Scrub),

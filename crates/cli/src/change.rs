@@ -10,15 +10,15 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any server; the leader makes the change, and the command ends when the change is committed.
-The leader sends no more entries to a removed server. Do not remove a server that only gets a new address:
-the server keeps its place.
+--addr may name any node; the leader makes the change, and the command ends when the change is committed.
+The leader sends no more entries to a removed node. Do not remove a node that only gets a new address:
+the node keeps its place.
 
 Examples:
   seedlog cluster remove node-3
   seedlog cluster remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
 pub struct Remove {
-    /// The server's id, or its name if no other server has the same name: see `seedlog cluster nodes`
+    /// The node's id, or its name if no other node has the same name: see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
     pub server: String,
 
@@ -29,7 +29,7 @@ pub struct Remove {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Both happen in one change: NEW becomes a voter, and OLD leaves the cluster. NEW must be running, belong to
-this cluster and not be a voter: it is a learner, or a server that was removed before. The leader first sends
+this cluster and not be a voter: it is a learner, or a node that was removed before. The leader first sends
 NEW the missing part of the log; if this takes longer than a few seconds, run the command again. The leader
 refuses the change if the new voters would have no running majority.
 
@@ -43,7 +43,7 @@ pub struct Replace {
     #[arg(value_name = "OLD")]
     pub old: String,
 
-    /// The server that becomes a voter: its id, or its name if no other has the same name; see `seedlog status`
+    /// The node that becomes a voter: its id, or its name if no other has the same name; see `seedlog status`
     #[arg(value_name = "NEW")]
     pub new: String,
 
@@ -53,13 +53,13 @@ pub struct Replace {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any server. The command ends when the new leader leads.
+--addr may name any node. The command ends when the new leader leads.
 
 Examples:
   seedlog cluster transfer-leader                   before the leader's machine is shut down
   seedlog cluster transfer-leader node-2")]
 pub struct TransferLeader {
-    /// A voter's id, or its name if no other server has the same name [default: the voter with the longest log]
+    /// A voter's id, or its name if no other node has the same name [default: the voter with the longest log]
     #[arg(value_name = "ID")]
     pub server: Option<String>,
 
@@ -116,7 +116,7 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Result<Exi
     match leader {
         Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
         None => {
-            let text = "the leader has handed over; `seedlog cluster nodes` shows the new leader\n";
+            let text = "the leader has transferred the leadership; `seedlog cluster nodes` shows the new leader\n";
             output::change(format, &json!({ "id": null, "name": null }), text)
         }
     }
@@ -126,14 +126,14 @@ fn is_meant(given: &str, server: &Server) -> bool {
     server.id.eq_ignore_ascii_case(given) || (server.name == given && !given.is_empty())
 }
 
-/// A node that lost its disk comes back with a new id and its old name. So a name shared by several servers means the
+/// A node that lost its disk comes back with a new id and its old name. So a name shared by several nodes means the
 /// one among `candidates`, which are those that the command can apply to.
 fn resolve_among(given: &str, candidates: &[Server], all: &[Server]) -> Result<String, Failure> {
     let is_candidate = candidates.iter().any(|server| is_meant(given, server));
     resolve(given, if is_candidate { candidates } else { all })
 }
 
-/// The id of the server with this id or name.
+/// The id of the node with this id or name.
 fn resolve(given: &str, servers: &[Server]) -> Result<String, Failure> {
     if let Some(server) = servers.iter().find(|server| server.id.eq_ignore_ascii_case(given)) {
         return Ok(server.id.clone());
@@ -142,16 +142,16 @@ fn resolve(given: &str, servers: &[Server]) -> Result<String, Failure> {
         servers.iter().filter(|server| is_meant(given, server)).map(|server| server.id.as_str()).collect();
     match &named[..] {
         [id] => Ok((*id).to_owned()),
-        // The leader may know a server that the asked server does not know yet.
+        // The leader may know a node that the asked server does not know yet.
         [] if given.len() == 16 && given.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(given.to_owned()),
         [] => {
             let known: Vec<String> = servers.iter().map(|server| as_text(&server.id, servers)).collect();
             let known = known.join(", ");
-            Err(Failure::new(format!("no server has the id or the name {given:?}; the servers are {known}")))
+            Err(Failure::new(format!("no node has the id or the name {given:?}; the nodes are {known}")))
         }
         ids => {
             let ids = ids.join(", ");
-            Err(Failure::new(format!("several servers have the name {given:?}; use one of these ids: {ids}")))
+            Err(Failure::new(format!("several nodes have the name {given:?}; use one of these ids: {ids}")))
         }
     }
 }
@@ -186,7 +186,7 @@ mod tests {
         let all = [voter.clone(), again.clone()];
         let meant = |given: &str, of: &Server| resolve_among(given, std::slice::from_ref(of), &all).unwrap();
         assert_eq!((meant("a", &voter), meant("a", &again)), (voter.id.clone(), again.id.clone()));
-        // The leader refuses a server that the command cannot apply to.
+        // The leader refuses a node that the command cannot apply to.
         assert_eq!(meant("00000000000000bb", &voter), again.id);
     }
 

@@ -1,4 +1,4 @@
-//! Connects a command to the first of the servers at `--addr` that answers, or through this server to the cluster.
+//! Connects a command to the first of the nodes at `--addr` that answers, or through this node to the cluster.
 
 use crate::failure::Failure;
 use crate::host_port::HostPort;
@@ -13,24 +13,24 @@ use std::time::Duration;
 
 pub const RPC_PORT: u16 = 8400;
 pub const DEFAULT_ADDR: &str = "127.0.0.1:8400";
-/// The environment variable with the servers' addresses.
+/// The environment variable with the nodes' addresses.
 pub const ADDR: &str = "SEEDLOG_ADDR";
 
-/// How long `--timeout` is by default if the cluster has several servers.
+/// How long `--timeout` is by default if the cluster has several nodes.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the only server may take to answer. There is no other server to try, and the disk may be slow.
-const ONLY_SERVER_ANSWERS_WITHIN: Duration = Duration::from_secs(60);
+/// How long the only node may take to answer. There is no other node to try, and the disk may be slow.
+const ONLY_ANSWER_MAX: Duration = Duration::from_secs(60);
 /// How long the command waits at least until a server names the leader, if there is no `--timeout`.
-const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(10);
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long the command waits for the other servers at `--addr` after the first answer. It does not notice a slower
+/// How long the command waits for the other nodes at `--addr` after the first answer. It does not notice a slower
 /// server of another cluster.
-const OTHERS_ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const OTHER_ANSWERS_MAX: Duration = Duration::from_secs(1);
 
-/// The flags of a command that asks one server.
+/// The flags of a command that asks one node.
 #[derive(Debug, Args)]
 pub struct Connection {
-    /// gRPC addresses of servers, separated by commas; the command uses the first that answers
+    /// gRPC addresses of nodes, separated by commas; the command uses the first that answers
     #[arg(long, env = ADDR, default_value = DEFAULT_ADDR, value_name = "HOST:PORT,...", value_delimiter = ',',
           value_parser = server_addr)]
     pub addr: Vec<String>,
@@ -46,12 +46,12 @@ pub struct ClusterConnection {
     pub servers: Connection,
 
     /// Give up after this long without progress, such as 1m [default: 30s; at the first failure if the cluster has one
-    /// server]
+    /// node]
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Age>,
 }
 
-/// Reads the address of a server. The port may be missing, and the address may be a URL.
+/// Reads the address of a node. The port may be missing, and the address may be a URL.
 pub fn server_addr(given: &str) -> Result<String, String> {
     let bare = given.trim();
     let bare = bare.strip_prefix("http://").or_else(|| bare.strip_prefix("https://")).unwrap_or(bare);
@@ -67,25 +67,25 @@ impl Connection {
     }
 }
 
-/// A server that answers.
+/// A node that answers.
 pub struct Found {
     pub addr: String,
     pub client: Client,
     pub members: GetServersResponse,
 }
 
-/// Whether the server itself gave this description: only then are the numbers set.
+/// Whether the node itself gave this description: only then are the numbers set.
 pub fn is_own(server: &Server) -> bool {
     !server.version.is_empty()
 }
 
-/// The server that gave this answer.
+/// The node that gave this answer.
 pub fn own_of(answer: &GetServersResponse) -> Option<&Server> {
-    // A server that knows that it was removed describes itself among the non-members.
+    // A node that knows that it was removed describes itself among the non-members.
     answer.servers.iter().chain(&answer.non_members).find(|server| is_own(server))
 }
 
-/// Asks all servers at `--addr`, and returns the first that is ready, or else the first that answers.
+/// Asks all nodes at `--addr`, and returns the first that is ready, or else the first that answers.
 ///
 /// # Errors
 /// As [`answering`] and [`check_one_cluster`].
@@ -96,7 +96,7 @@ pub async fn server(connection: &Connection) -> Result<Found, Failure> {
 }
 
 /// # Errors
-/// If the servers belong to several clusters.
+/// If the nodes belong to several clusters.
 pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
     let clusters: Vec<_> =
         found.iter().filter_map(|one| Some((&one.addr, &own_of(&one.members)?.cluster_id))).collect();
@@ -104,13 +104,13 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
         return Ok(());
     }
     let listed: Vec<String> = clusters.iter().map(|(addr, id)| format!("{addr} belongs to {id}")).collect();
-    Err(Failure::usage(format!("the servers are of different clusters: {}", listed.join(", "))))
+    Err(Failure::usage(format!("the nodes are of different clusters: {}", listed.join(", "))))
 }
 
-/// The servers at `--addr` that answer soon, at least one. Those that are ready come first.
+/// The nodes at `--addr` that answer soon, at least one. Those that are ready come first.
 ///
 /// # Errors
-/// If no server answers: the failure of each.
+/// If no node answers: the failure of each.
 pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
     let options = Options { dialer: connection.tls.dialer()?, ..Options::default() };
     let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), Client::connect_with(addr, options.clone())?)));
@@ -128,7 +128,7 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
     while let Some(answer) = asked.next().await {
         match answer {
             Ok(first) => {
-                let others: Vec<_> = asked.take_until(clock::sleep(OTHERS_ANSWER_WITHIN)).collect().await;
+                let others: Vec<_> = asked.take_until(clock::sleep(OTHER_ANSWERS_MAX)).collect().await;
                 let mut found: Vec<Found> = [first].into_iter().chain(others.into_iter().flatten()).collect();
                 found.sort_by_key(|one| own_of(&one.members).is_none_or(|own| !own.not_ready.is_empty()));
                 return Ok(found);
@@ -140,7 +140,7 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
         return Err(failures.remove(0));
     }
     let listed: String = failures.iter().map(|failure| format!("\n  {failure}")).collect();
-    let all = Failure::new(format!("no server answers:{listed}"));
+    let all = Failure::new(format!("no node answers:{listed}"));
     Err(if failures.iter().any(Failure::is_refusal) { all.refused() } else { all })
 }
 
@@ -156,11 +156,11 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };
     if is_single {
-        options.try_max = ONLY_SERVER_ANSWERS_WITHIN;
+        options.try_max = ONLY_ANSWER_MAX;
     }
     let cluster = Cluster::connect_with(&servers.addr, options)?;
-    let ready_within = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_KNOWN_WITHIN) };
-    let ready = cluster.ready(ready_within).await;
+    let ready_in_time = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_WAIT_MAX) };
+    let ready = cluster.ready(ready_in_time).await;
     ready.map_err(|error| Failure::call(&servers.shown(), error))?;
     Ok((cluster, call_timeout))
 }

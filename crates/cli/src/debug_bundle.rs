@@ -44,7 +44,7 @@ pub async fn run(args: DebugBundle, format: Output) -> Result<ExitCode, Failure>
     let mut add = |title: &str, content: &str| text += &format!("\n===== {title} =====\n{}\n", content.trim_end());
     add("findings", if findings.is_empty() { "none" } else { &found });
     add("status", &status::as_text(&members));
-    for cluster::Answer { node, said, .. } in &answers {
+    for doctor::found::Answer { node, said, .. } in &answers {
         let setting = |Setting { name, value, source }: &Setting| format!("{name} = {value}  # {source}\n");
         add(&format!("{node}: settings"), &said.settings.iter().map(setting).collect::<String>());
         add(&format!("{node}: log"), &said.log_lines.join("\n"));

@@ -36,7 +36,7 @@ impl Failure {
         Failure { message: message.to_string(), exit_code, is_refusal: false }
     }
 
-    /// A call to the server at `addr` failed.
+    /// A call to the node at `addr` failed.
     pub fn call(addr: &str, error: Error) -> Failure {
         let no_grpc = |message: &str| {
             format!("{addr} does not speak gRPC: {message}; is it a node's gRPC port? (`seedlog dev` uses 8400)")
@@ -45,16 +45,16 @@ impl Failure {
         let is_refusal = match &error {
             Error::Server(ApiError::PermissionDenied { .. }) => true,
             Error::Status { code: Code::PermissionDenied | Code::Unauthenticated | Code::Cancelled, .. } => true,
-            Error::Status { code: Code::Unavailable, message } => message.starts_with("the server"),
+            Error::Status { code: Code::Unavailable, message } => message.starts_with("the node"),
             _ => false,
         };
         let failure = Failure::new(match &error {
-            // A server with TLS answers so to a client without TLS.
+            // A node with TLS answers so to a client without TLS.
             Error::Status { code: Code::PermissionDenied, message } if message.contains("protocol error") => {
                 format!("{addr} needs TLS: see --tls-ca, --tls-cert and --tls-key")
             }
             // The handshake has failed, so a node is running there.
-            Error::Status { code: Code::Unavailable, message } if message.starts_with("the server") => {
+            Error::Status { code: Code::Unavailable, message } if message.starts_with("the node") => {
                 format!("cannot reach {addr}: {message}")
             }
             Error::Status { code: Code::Unavailable, message } => {
@@ -66,7 +66,7 @@ impl Failure {
             }
             // The connection is there, but a node that is paused or overloaded does not answer.
             Error::Status { message, .. } if message.contains("Timeout expired") => format!("{addr} does not answer"),
-            // The other side closed the connection before the request was sent. A server with TLS may be as fast.
+            // The other side closed the connection before the request was sent. A node with TLS may be as fast.
             Error::Status { code: Code::Cancelled, message } => {
                 format!("{}; if it needs TLS, see --tls-ca, --tls-cert and --tls-key", no_grpc(message))
             }
@@ -79,7 +79,7 @@ impl Failure {
         Failure { is_refusal: true, ..self }
     }
 
-    /// Whether a server runs there and refuses this client.
+    /// Whether a node runs there and refuses this client.
     pub fn is_refusal(&self) -> bool {
         self.is_refusal
     }

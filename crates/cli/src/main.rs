@@ -45,7 +45,7 @@ use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupComma
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use failure::Failure;
-use logs::{Logs, tell};
+use logs::{Logs, print_message};
 use seedlog_runtime::memory::{self, Budget};
 use std::process::ExitCode;
 
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     match run(cli, &given, logs) {
         Ok(code) => code,
         Err(failure) => {
-            tell("ERROR", format_args!("seedlog: {failure}"));
+            print_message("ERROR", format_args!("seedlog: {failure}"));
             ExitCode::from(failure.exit_code())
         }
     }

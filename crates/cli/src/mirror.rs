@@ -101,7 +101,7 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
     }
     let mut signals = Signals::install()?;
     let (shown, mut log, mut refused_groups) = (Shown::new(), log(), Vec::new());
-    let tell = |news: News| {
+    let print_message = |news: News| {
         if let (News::OffsetsRefused { group, .. }, true) = (&news, args.once) {
             refused_groups.push(group.clone());
         }
@@ -112,7 +112,7 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
             true => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete")),
             false => Ok(()),
         },
-        ended = mirror.run(tell) => ended.map_err(failed),
+        ended = mirror.run(print_message) => ended.map_err(failed),
         never = shown.refresh(&mirror) => never,
     };
     shown.bar.finish_and_clear();

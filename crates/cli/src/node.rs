@@ -1,7 +1,7 @@
 //! Runs a node in the foreground until a signal stops it. `agent` and `dev` share this code.
 
 use crate::failure::Failure;
-use crate::logs::tell;
+use crate::logs::print_message;
 use crate::signals::Signals;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;
@@ -35,7 +35,7 @@ pub async fn run(
         reason = serve(agent, if_not_ready, say_ready) => Some(reason),
     };
     if ended.is_none() {
-        tell("INFO", "stopping: finishing the requests in progress (a second signal stops at once)");
+        print_message("INFO", "stopping: finishing the requests in progress (a second signal stops at once)");
     }
     let stopped = async {
         match ended {
@@ -52,7 +52,7 @@ pub async fn run(
             let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
             Failure::new(format!("{what}: {error}"))
         })?,
-        () = signals.next() => tell("WARN", "stopped at once: acknowledged records are safe, others may be lost"),
+        () = signals.next() => print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost"),
         () = clock::sleep(STOP_MAX) => {
             let advice = "its disk may hang. Acknowledged records are safe";
             return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));

@@ -1,4 +1,4 @@
-//! The trace of a command that uses a cluster: the command's own span, to which the servers add theirs.
+//! The trace of a command that uses a cluster: the command's own span, to which the nodes add theirs.
 
 use crate::failure::Failure;
 use clap::Args;

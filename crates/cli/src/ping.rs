@@ -1,4 +1,4 @@
-//! `seedlog node ping`: whether a server answers, whatever the rest of the cluster does.
+//! `seedlog node ping`: whether a node answers, whatever the rest of the cluster does.
 
 use crate::connect::{self, Connection};
 use crate::failure::Failure;
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The exit code is 0 if a server at --addr answers, and 1 if none does. The container image uses this command as its
+The exit code is 0 if a node at --addr answers, and 1 if none does. The container image uses this command as its
 health check. `seedlog status` looks at the whole cluster.
 
 Examples:

@@ -12,11 +12,11 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first server at --addr that answers checks its own copy of the log and repairs damage with entries from
-its peers. The server stays in service meanwhile. Nodes also do this by themselves, slowly: see `seedlog agent
+The first node at --addr that answers checks its own copy of the log and repairs damage with entries from
+its peers. The node stays in service meanwhile. Nodes also do this by themselves, slowly: see `seedlog agent
 --scrub-rate`.
 
-Exit code 1: some data is damaged, and no other server has it.
+Exit code 1: some data is damaged, and no other node has it.
 
 Examples:
   seedlog node scrub --addr 127.0.0.1:8410

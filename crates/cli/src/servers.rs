@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-LAG is the number of entries of the leader's log that a server does not have yet, as far as the leader knows.
-`seedlog status` shows more about each server. With --output json the result is a list of objects with id,
+LAG is the number of entries of the leader's log that a node does not have yet, as far as the leader knows.
+`seedlog status` shows more about each node. With --output json the result is a list of objects with id,
 name, rpc_addr, is_leader, role, matched_index and lag; null stands for an unknown value.
 
 Examples:

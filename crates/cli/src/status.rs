@@ -17,13 +17,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// How long the command waits for the other nodes after the first answer. A node without a leader answers after 2 s.
-const NODES_ANSWER_WITHIN: Duration = Duration::from_millis(2300);
+const OTHER_ANSWERS_MAX: Duration = Duration::from_millis(2300);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The first line says whether the cluster is well: one node leads, all members answer and are ready, and none has a
 full disk or a damaged log. The exit code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether
-one server answers. If this machine reaches only the server at --addr, as through a forwarded port, the command
+one node answers. If this machine reaches only the node at --addr, as through a forwarded port, the command
 cannot tell whether the other members are ready; the exit code is then 0 if gossip hears them.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
@@ -54,7 +54,7 @@ pub struct Status {
 /// A node of the cluster, or a node that the cluster knows by gossip only.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Member {
-    /// The node as the best informed server lists it.
+    /// The node as the best informed node lists it.
     pub listed: Server,
     pub role: &'static str,
     /// The node as it describes itself, or why there is no answer.
@@ -121,13 +121,13 @@ fn verdict(members: &[Member]) -> (bool, String) {
 /// All nodes that the cluster knows: voters, learners and non-members.
 ///
 /// # Errors
-/// If no server at `--addr` answers. Other nodes need not answer.
+/// If no node at `--addr` answers. Other nodes need not answer.
 pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
     let first = connect::server(connection).await?.members;
     Ok(all(first, &connection.tls.dialer()?).await)
 }
 
-/// Like [`members`], after a server has given its answer `first`.
+/// Like [`members`], after a node has given its answer `first`.
 pub async fn all(first: GetServersResponse, dialer: &Dialer) -> Vec<Member> {
     let (answers, errors) = ask_all(first, dialer).await;
     let members = combine(&answers, &errors);
@@ -144,7 +144,7 @@ pub fn have_one_address(members: &[Member]) -> bool {
 /// Asks each node that an answer lists, until all have answered or the time is over. Returns the answers, `first`
 /// included, and the error of each address that gave one.
 async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersResponse>, BTreeMap<String, String>) {
-    let deadline = clock::now() + NODES_ANSWER_WITHIN;
+    let deadline = clock::now() + OTHER_ANSWERS_MAX;
     let (mut answers, mut errors) = (Vec::new(), BTreeMap::new());
     let (mut known, mut asked) = (BTreeSet::new(), FuturesUnordered::new());
     let mut answer = Some(first);
@@ -260,7 +260,7 @@ impl Member {
         };
         match &self.listed.gossip {
             Some(gossip) if self.own.is_err() || gossip.liveness() != Liveness::Alive => {
-                format!("{answered} (gossip: {})", heard(gossip))
+                format!("{answered} (gossip: {})", gossip_state(gossip))
             }
             _ => answered,
         }
@@ -280,7 +280,7 @@ fn liveness(gossip: &Gossip) -> &'static str {
     }
 }
 
-fn heard(gossip: &Gossip) -> String {
+fn gossip_state(gossip: &Gossip) -> String {
     match gossip.liveness() {
         Liveness::Left | Liveness::Dead => format!("{} for {}", liveness(gossip), rounded(gossip.gone_ms)),
         Liveness::Alive | Liveness::Unspecified => liveness(gossip).to_owned(),
@@ -374,7 +374,7 @@ pub mod tests {
     use super::*;
     use seedlog_client::Role;
 
-    /// As another node lists the server.
+    /// As another node lists the node.
     fn listed(id: &str, role: Role) -> Server {
         Server {
             id: id.to_owned(),
@@ -388,7 +388,7 @@ pub mod tests {
         }
     }
 
-    /// As the server lists itself.
+    /// As the node lists itself.
     fn own(id: &str, role: Role, term: u64, last_index: u64) -> Server {
         let (version, kept_records, disk_free_bytes) = ("0.1.0".to_owned(), 100, Some(7_500_000_000));
         Server {

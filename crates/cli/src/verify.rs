@@ -38,7 +38,7 @@ pub async fn run(args: Verify, format: Output) -> Result<ExitCode, Failure> {
         Ok::<_, Failure>((report, compared?))
     })
     .await?;
-    let text = as_text(&report) + &compared.iter().map(compared_text).collect::<String>();
+    let text = as_text(&report) + &*compared.iter().map(compared_text).collect::<String>();
     let mut shown = as_json(&report);
     shown["compared"] = compared.iter().map(compared_json).collect();
     let done = output::result(format, &shown, &text)?;

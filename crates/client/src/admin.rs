@@ -1,4 +1,4 @@
-//! Calls that administrate the servers and the cluster.
+//! Calls that administrate the nodes and the cluster.
 
 use crate::client::{Admin, Client};
 use crate::error::Error;
@@ -10,11 +10,11 @@ use seedlog_api::v1::{
 use seedlog_runtime::rpc::{wire, wire_stream};
 
 impl Client {
-    /// Makes the server check its whole log and repair damage with entries from its peers. Calls `progress` from time
+    /// Makes the node check its whole log and repair damage with entries from its peers. Calls `progress` from time
     /// to time and returns the final result. If the peers are down, the call waits for them.
     ///
     /// # Errors
-    /// If the server cannot be reached or ends the call.
+    /// If the node cannot be reached or ends the call.
     pub async fn scrub(&self, mut progress: impl FnMut(&ScrubResponse)) -> Result<ScrubResponse, Error> {
         let mut admin = self.admin.clone();
         let answers = admin.scrub(wire(ScrubRequest::default())?).await?.into_inner();
@@ -29,11 +29,11 @@ impl Client {
         Err(Error::StreamEnded)
     }
 
-    /// Returns the committed entries of the server's log from this index on, in the form of the protobuf files. The crate
+    /// Returns the committed entries of the node's log from this index on, in the form of the protobuf files. The crate
     /// `seedlog-backup` reads them.
     ///
     /// # Errors
-    /// If the server cannot be reached or refuses the call. An error in the stream ends it.
+    /// If the node cannot be reached or refuses the call. An error in the stream ends it.
     pub async fn backup(
         &self,
         from_index: u64,
@@ -43,19 +43,19 @@ impl Client {
         Ok(wire_stream(answers).map_err(Error::from))
     }
 
-    /// Removes the server with this id from the cluster. [`Client::servers`] lists the ids.
+    /// Removes the node with this id from the cluster. [`Client::servers`] lists the ids.
     ///
     /// # Errors
     /// [`ApiError::UnknownServer`](crate::ApiError::UnknownServer),
     /// [`ApiError::LastVoter`](crate::ApiError::LastVoter),
     /// [`ApiError::ChangeInProgress`](crate::ApiError::ChangeInProgress): the cluster is unchanged. If
-    /// [`Error::outcome`] is unknown, the server may be removed.
+    /// [`Error::outcome`] is unknown, the node may be removed.
     pub async fn remove_server(&self, id: &str) -> Result<(), Error> {
         let call = |mut admin: Admin, request| async move { admin.remove_server(request).await };
         self.administer(RemoveServerRequest { id: id.to_owned() }, call).await.map(|_| ())
     }
 
-    /// Makes the server `new_id` a voter and removes the voter `old_id` from the cluster, in one change.
+    /// Makes the node `new_id` a voter and removes the voter `old_id` from the cluster, in one change.
     ///
     /// # Errors
     /// Those of [`Client::remove_server`], and [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) with the
@@ -77,13 +77,13 @@ impl Client {
         Ok(self.administer(RaiseFeatureLevelRequest {}, call).await?.feature_level)
     }
 
-    /// Makes the server `id` the leader, or without an id the voter with the longest log. Returns the id of the new
+    /// Makes the node `id` the leader, or without an id the voter with the longest log. Returns the id of the new
     /// leader, if the asked server already knows it.
     ///
     /// # Errors
     /// [`ApiError::UnknownServer`](crate::ApiError::UnknownServer),
     /// [`ApiError::NotAVoter`](crate::ApiError::NotAVoter): the leader is unchanged. If [`Error::outcome`] is unknown,
-    /// the server may lead.
+    /// the node may lead.
     pub async fn transfer_leader(&self, id: Option<&str>) -> Result<Option<String>, Error> {
         let request = TransferLeaderRequest { id: id.unwrap_or_default().to_owned() };
         let call = |mut admin: Admin, request| async move { admin.transfer_leader(request).await };
@@ -91,7 +91,7 @@ impl Client {
         Ok(Some(answer.id).filter(|id| !id.is_empty()))
     }
 
-    /// Changes the levels of the server's log until it stops, and returns the levels in force. A level is `MODULE=LEVEL`,
+    /// Changes the levels of the node's log until it stops, and returns the levels in force. A level is `MODULE=LEVEL`,
     /// or `LEVEL` for all modules without a level of their own. Without levels, nothing changes.
     ///
     /// # Errors
@@ -101,7 +101,7 @@ impl Client {
         Ok(self.administer(SetLogLevelsRequest { levels: levels.to_vec() }, call).await?.filter)
     }
 
-    /// Returns what the server finds wrong with its settings, its files and its machine; with `details` also its newest
+    /// Returns what the node finds wrong with its settings, its files and its machine; with `details` also its newest
     /// log lines and its metrics.
     ///
     /// # Errors

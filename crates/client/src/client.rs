@@ -1,8 +1,10 @@
-//! A client of one server. It never repeats a call by itself.
+//! A client of one node. It never repeats a call by itself.
 
 use crate::conditions::Conditions;
 use crate::error::Error;
+use crate::options::Options;
 use crate::produce_stream::{self, ProduceResults, ProduceSender};
+use crate::produced::{Produced, deliverable, produced};
 use crate::tail::Tail;
 use crate::target::Target;
 use prost::Message;
@@ -11,12 +13,10 @@ use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    self, ConsumeRequest, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
-    RegisterProducerRequest, Server, StoredBatch,
+    self, ConsumeRequest, GetServersRequest, GetServersResponse, Record, RegisterProducerRequest, Server, StoredBatch,
 };
-use seedlog_records::Compression;
 use seedlog_runtime::clock;
-use seedlog_runtime::rpc::{BadAddress, Dialer, MESSAGE_BYTES_MAX, wire};
+use seedlog_runtime::rpc::{BadAddress, MESSAGE_BYTES_MAX, wire};
 use seedlog_trace::{Context, TRACEPARENT, TRACESTATE};
 use std::future::Future;
 use std::sync::Arc;
@@ -29,38 +29,7 @@ use tonic::{Request, Response, Status};
 pub(crate) type Admin = AdminClient<Channel>;
 pub(crate) type Groups = GroupServiceClient<Channel>;
 
-/// Options of a [`Client`].
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// How to connect: without TLS by default.
-    pub dialer: Dialer,
-    /// How long the server may take to answer a call. In a produce stream: how long after the previous answer.
-    pub response_timeout: Duration,
-    /// Maximum number of unanswered requests in a produce stream. They are kept in memory until they are sent.
-    pub in_flight_max: usize,
-    /// A produce stream goes on after a request that failed. Otherwise the stream ends there, and the server appends no
-    /// later request: the log then has a prefix of the requests.
-    pub continue_on_error: bool,
-    /// The codec for produced records. The log stores and serves them compressed.
-    pub compression: Compression,
-    /// A message of a [`Tail`] ends with the batch in which it reaches this number of records.
-    pub tail_records_max: u32,
-}
-
-impl Default for Options {
-    fn default() -> Options {
-        Options {
-            dialer: Dialer::default(),
-            response_timeout: Duration::from_secs(10),
-            in_flight_max: 128,
-            continue_on_error: true,
-            compression: Compression::None,
-            tail_records_max: 1024,
-        }
-    }
-}
-
-/// A client of one server. Clones share its connection.
+/// A client of one node. Clones share its connection.
 #[derive(Debug, Clone)]
 pub struct Client {
     log: LogClient<Channel>,
@@ -68,23 +37,12 @@ pub struct Client {
     groups: Groups,
     pub(crate) options: Options,
     pub(crate) target: Target,
-    /// Notified when an answer mentions that another server leads.
+    /// Notified when an answer mentions that another node leads.
     hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
     trace: Option<Context>,
-    /// The id of the cluster that the server must belong to.
+    /// The id of the cluster that the node must belong to.
     cluster: Option<AsciiMetadataValue>,
-}
-
-/// The offsets of produced records: `first_offset..first_offset + count`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Produced {
-    pub first_offset: u64,
-    pub count: u32,
-    /// The log already had the records: the same producer sent them before with the same sequence.
-    pub repeated: bool,
-    pub partition: u32,
-    pub topic_id: u32,
 }
 
 /// Where to start to read.
@@ -103,9 +61,9 @@ pub enum Start {
 pub struct Fetch {
     pub start: Start,
     pub records_max: u32,
-    /// About how many bytes the answer may have. 0: the server decides.
+    /// About how many bytes the answer may have. 0: the node decides.
     pub bytes_max: u32,
-    /// How long the server waits for a record if there is none.
+    /// How long the node waits for a record if there is none.
     pub wait: Duration,
 }
 
@@ -137,7 +95,7 @@ impl Start {
 }
 
 impl Client {
-    /// Creates a client of the server at `address` (`host:port`). The client connects at the first call, and again
+    /// Creates a client of the node at `address` (`host:port`). The client connects at the first call, and again
     /// after the connection is lost.
     ///
     /// # Errors
@@ -163,7 +121,7 @@ impl Client {
         Client { trace: span, ..self }
     }
 
-    /// The same client, whose calls a server of another cluster refuses. A connection opens again by itself, and
+    /// The same client, whose calls a node of another cluster refuses. A connection opens again by itself, and
     /// another process may have the address by then. `id` is [`Server::cluster_id`]; with `None`, any cluster may
     /// answer.
     pub fn of_cluster(self, id: Option<&str>) -> Client {
@@ -181,7 +139,7 @@ impl Client {
     }
 
     /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
-    /// with this id is deleted, also if a new topic has its name. A server then reads without a question to the leader.
+    /// with this id is deleted, also if a new topic has its name. A node then reads without a question to the leader.
     pub fn topic_id(&self, id: u32) -> Client {
         Client { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
     }
@@ -207,14 +165,14 @@ impl Client {
         request
     }
 
-    /// Sends the deadline to the server, which can then drop a request that no client waits for.
+    /// Sends the deadline to the node, which can then drop a request that no client waits for.
     fn timed<Q>(&self, request: Q, deadline: Duration) -> Request<Q> {
         let mut request = self.request(request);
         request.set_timeout(deadline);
         request
     }
 
-    /// Notifies `hints` whenever a produce reached a server that does not lead.
+    /// Notifies `hints` whenever a produce reached a node that does not lead.
     pub(crate) fn with_hints(self, hints: Arc<Notify>) -> Client {
         Client { hints: Some(hints), ..self }
     }
@@ -310,7 +268,7 @@ impl Client {
             ..self.target.consume(start.request())
         })?;
         let mut log = self.log.clone();
-        // The server gets no deadline, because it would apply the deadline to the whole stream.
+        // The node gets no deadline, because it would apply the deadline to the whole stream.
         let answers = with_timeout(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
         Ok(Tail::new(answers))
     }
@@ -327,12 +285,12 @@ impl Client {
         Ok((sender, results.answered_by(answers)))
     }
 
-    /// The servers of the cluster, as this server knows them.
+    /// The nodes of the cluster, as this node knows them.
     pub async fn servers(&self) -> Result<Vec<Server>, Error> {
         Ok(self.members().await?.servers)
     }
 
-    /// The servers of the cluster, and the non-members that this server knows by gossip.
+    /// The nodes of the cluster, and the non-members that this node knows by gossip.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
         let mut log = self.log.clone();
         let request = wire(GetServersRequest {})?;
@@ -392,28 +350,6 @@ async fn with_timeout<A>(
 ) -> Result<A, Error> {
     let answer = clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
     Ok(answer?.into_inner())
-}
-
-/// Encodes the request, unless it is too large to be sent.
-pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Error> {
-    let bytes = request.encoded_len();
-    if bytes > MESSAGE_BYTES_MAX {
-        return Err(Error::RequestTooLarge { bytes, max: MESSAGE_BYTES_MAX });
-    }
-    Ok(wire(request)?)
-}
-
-pub(crate) fn produced(answer: ProduceResponse) -> Result<Produced, Error> {
-    match answer.error {
-        Some(error) => Err(error.into()),
-        None => Ok(Produced {
-            first_offset: answer.offset,
-            count: answer.count,
-            repeated: answer.repeated,
-            partition: answer.partition,
-            topic_id: answer.topic_id,
-        }),
-    }
 }
 
 #[cfg(test)]

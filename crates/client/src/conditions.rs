@@ -60,7 +60,7 @@ impl Conditions {
     }
 }
 
-/// The server would take an id of 64 bits as "no producer", and could append the records twice.
+/// The node would take an id of 64 bits as "no producer", and could append the records twice.
 pub(crate) fn check_producer(ProducerSequence { id, epoch, sequence }: ProducerSequence) -> Result<(), Error> {
     ProducerSequence::new(id, epoch.into(), sequence.into()).map(|_| ()).map_err(|bad| Error::Server(bad.into()))
 }

@@ -8,13 +8,13 @@ use tonic::{Code, Status};
 /// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// An error of the server, with its details.
+    /// An error of the node, with its details.
     #[error(transparent)]
     Server(ApiError),
     /// A status without details: from the connection, a proxy, or a newer server.
     #[error("{}{}", .code.description(), if .message.is_empty() { String::new() } else { format!(": {}", .message) })]
     Status { code: Code, message: String },
-    #[error("the connection broke before the answer; the server may have done what was asked")]
+    #[error("the connection broke before the answer; the node may have done what was asked")]
     ConnectionBroken,
     #[error("no answer within {after:?}")]
     Deadline { after: Duration },
@@ -28,10 +28,10 @@ pub enum Error {
     #[error("the stream had ended before the request was sent")]
     StreamEnded,
     /// The answer does not have what the request asked for.
-    #[error("the server's answer is invalid: {what}")]
+    #[error("the node's answer is invalid: {what}")]
     BadAnswer { what: &'static str },
-    /// The request was not sent, because no server of the cluster was found in time.
-    #[error("found no server of the cluster: {why}")]
+    /// The request was not sent, because no node of the cluster was found in time.
+    #[error("found no node of the cluster: {why}")]
     NoServer { why: String },
     /// The last try wrote nothing, but an earlier try may have written the records.
     #[error("the records may be in the log: several tries failed, the last one with: {last}")]
@@ -63,7 +63,7 @@ impl Error {
                 Outcome::NotWritten
             }
             Error::Status { code, .. } => match code {
-                // The server returns these codes before it handles the records.
+                // The node returns these codes before it handles the records.
                 Code::InvalidArgument | Code::Unimplemented | Code::PermissionDenied | Code::Unauthenticated => {
                     Outcome::NotWritten
                 }
@@ -78,7 +78,7 @@ impl Error {
         }
     }
 
-    /// Whether the same call may succeed later or at another server: the cause is the server or the connection, not the
+    /// Whether the same call may succeed later or at another node: the cause is the node or the connection, not the
     /// request.
     pub fn is_passing(&self) -> bool {
         match self {

@@ -18,7 +18,7 @@ pub struct Connection {
 
 impl Connection {
     /// # Errors
-    /// If no server accepts the connection at `address` (`host:port`).
+    /// If no node accepts the connection at `address` (`host:port`).
     pub async fn open(dialer: &Dialer, address: &str) -> io::Result<Connection> {
         let (reader, writer) = dialer.connect(address).await?;
         Ok(Connection { reader, writer, sent: 0, received: 0 })

@@ -1,4 +1,4 @@
-//! The client library: [`Cluster`] is a client of a whole cluster, [`Client`] of one server.
+//! The client library: [`Cluster`] is a client of a whole cluster, [`Client`] of one node.
 //!
 //! If the answer to a produce is lost, the records may or may not be in the log: [`Error::outcome`] tells which errors
 //! leave this open. [`Cluster`] repeats a failed call where this cannot write records twice; [`Client`] never repeats a
@@ -13,7 +13,7 @@
 //! # let address = node.rpc_addr().to_string();
 //! use seedlog_client::{Cluster, Record};
 //!
-//! // One address of a running server is enough to find the others.
+//! // One address of a running node is enough to find the others.
 //! let cluster = Cluster::connect([&address])?;
 //! let record = Record { value: "hello".into(), ..Record::default() };
 //! // When this returns, the record is on the disks of a majority.
@@ -41,19 +41,23 @@ mod error;
 mod groups;
 pub mod kafka;
 pub mod mirror;
+mod options;
 mod produce_stream;
+mod produced;
 mod tail;
 mod target;
 mod topics;
 
-pub use client::{Client, Fetch, Options, Produced, Start};
+pub use client::{Client, Fetch, Start};
 pub use cluster::{
     Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
 };
 pub use conditions::Conditions;
 pub use consumer::{Consumer, ConsumerOptions, Strategy};
 pub use error::{Error, Outcome};
+pub use options::Options;
 pub use produce_stream::{ProduceResults, ProduceSender};
+pub use produced::Produced;
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
     BackupResponse, Certainty, CommitOffsetsRequest, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding,

@@ -1,8 +1,9 @@
-//! A stream of produce requests to one server: many requests can be in flight at the same time.
+//! A stream of produce requests to one node: many requests can be in flight at the same time.
 
-use crate::client::{Options, Produced, deliverable, produced};
 use crate::conditions::Conditions;
 use crate::error::Error;
+use crate::options::Options;
+use crate::produced::{Produced, deliverable, produced};
 use crate::target::Target;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, Record};
 use seedlog_records::Compression;
@@ -162,7 +163,7 @@ impl ProduceResults {
         self.ended_idle.take()
     }
 
-    /// Waits for the next request. Also listens to the stream, because an idle sender would not notice that the server
+    /// Waits for the next request. Also listens to the stream, because an idle sender would not notice that the node
     /// is gone.
     async fn next_request(&mut self) -> Option<OwnedSemaphorePermit> {
         if self.failed.is_none() && self.early.is_none() {
@@ -177,7 +178,7 @@ impl ProduceResults {
             let why = match self.early.take() {
                 Some(Ok(Some(_))) => Error::BadAnswer { what: "an answer without a request" },
                 Some(Err(status)) => Error::from(status),
-                Some(Ok(None)) | None => Error::StreamBroken { why: "the server has ended the stream".to_owned() },
+                Some(Ok(None)) | None => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
             };
             self.window.close();
             self.failed = Some(Error::StreamBroken { why: why.to_string() });
@@ -197,8 +198,8 @@ impl ProduceResults {
         };
         let error = match received {
             Ok(Ok(Some(answer))) => return produced(wire(answer)?),
-            Ok(Ok(None)) => Error::StreamBroken { why: "the server has ended the stream".to_owned() },
-            // The server sends the error after the answers to earlier requests, so it belongs to this request.
+            Ok(Ok(None)) => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
+            // The node sends the error after the answers to earlier requests, so it belongs to this request.
             Ok(Err(status)) => match Error::from(status) {
                 error @ Error::Server(_) => error,
                 error => Error::StreamBroken { why: error.to_string() },
@@ -206,7 +207,7 @@ impl ProduceResults {
             Err(_) => Error::Deadline { after: self.response_timeout },
         };
         self.window.close();
-        // The error says nothing about later requests, which may already have reached the server.
+        // The error says nothing about later requests, which may already have reached the node.
         self.failed = Some(match &error {
             Error::Server(refused) => Error::StreamBroken { why: format!("an earlier request failed: {refused}") },
             error => error.clone(),

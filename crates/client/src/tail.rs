@@ -1,4 +1,4 @@
-//! Reads the records of one server as a stream.
+//! Reads the records of one node as a stream.
 
 use crate::error::Error;
 use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
@@ -28,7 +28,7 @@ impl Tail {
         self.topic_id
     }
 
-    /// Waits for the next record. Returns `None` when the server ends the stream without an error. Dropping the future
+    /// Waits for the next record. Returns `None` when the node ends the stream without an error. Dropping the future
     /// loses no record.
     ///
     /// # Errors

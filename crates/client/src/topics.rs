@@ -88,7 +88,7 @@ impl Client {
         present(self.describe().await?.topic)
     }
 
-    /// Like [`Client::info`], with the limits of the server.
+    /// Like [`Client::info`], with the limits of the node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
         self.described(0, false).await
     }

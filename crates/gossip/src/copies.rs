@@ -5,19 +5,12 @@
 //! at the other addresses of its id who is there. Only a process that runs now can answer. The earlier process of this
 //! node cannot, because it had to give up the data directory first.
 
-use crate::task::Task;
+use crate::task::{Answered, Task};
 use crate::tuning;
 use crate::wire::Packet;
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-
-/// The answers of a copy.
-#[derive(Debug, Clone, Copy)]
-pub struct Answered {
-    since: Instant,
-    last: Instant,
-}
 
 impl Task {
     /// Asks at all other addresses at which gossip knows this node.

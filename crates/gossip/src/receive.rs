@@ -258,8 +258,8 @@ pub mod tests {
         task.outbox.packets.clear();
         said(&mut task, &now, None);
         let known = Packet::Known { node_id: 3, incarnation: 900 }.encode();
-        let told = task.outbox.packets.iter().any(|(to, bytes)| *to == now.member.gossip_addr && *bytes == known);
-        assert!(told, "it cannot know how to be taken in");
+        let is_sent = task.outbox.packets.iter().any(|(to, bytes)| *to == now.member.gossip_addr && *bytes == known);
+        assert!(is_sent, "it cannot know how to be taken in");
         said(&mut task, &now.above(900), None);
         assert!(task.members.get(3).is_some_and(|known| known.is_alive() && known.member == now.member));
     }

@@ -20,7 +20,7 @@
 
 use crate::keys::Keys;
 use crate::window::Window;
-use crate::wire::{Packet, SEALED_VERSION, VERSION};
+use crate::wire::{Packet, SEAL_BYTES, SEALED_VERSION, VERSION};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305, XNonce};
 use rand::RngExt;
@@ -35,8 +35,7 @@ const NUMBER: Range<usize> = 21..25;
 const NONCE: Range<usize> = 1..25;
 const HEAD_BYTES: usize = 25;
 const TAG_BYTES: usize = 16;
-/// How much longer a sealed datagram is than its packet, whose version it leaves out.
-pub const SEAL_BYTES: usize = HEAD_BYTES + TAG_BYTES - 1;
+const _: () = assert!(SEAL_BYTES == HEAD_BYTES + TAG_BYTES - 1);
 
 /// More addresses or senders than a cluster has. Beyond this, the node forgets them, and learns them again.
 const REMEMBERED_MAX: usize = if cfg!(test) { 64 } else { 4096 };

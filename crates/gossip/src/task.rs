@@ -2,7 +2,6 @@
 
 use crate::config::Config;
 use crate::contacts::{Contact, Contacts, Urgency};
-use crate::copies::Answered;
 use crate::counters::Counting;
 use crate::identity::Identity;
 use crate::keys::Keys;
@@ -80,6 +79,13 @@ pub struct Task {
     renewed: Option<Instant>,
     pub(crate) copy: Option<Answered>,
     pub(crate) warned_of_foreign: Option<Instant>,
+}
+
+/// The answers of a copy of this node.
+#[derive(Debug, Clone, Copy)]
+pub struct Answered {
+    pub since: Instant,
+    pub last: Instant,
 }
 
 impl Task {

@@ -17,11 +17,12 @@
 //! Integers are little-endian. postcard does not describe its fields, so each change of a payload needs a new version.
 
 use crate::identity::Identity;
-use crate::seal::SEAL_BYTES;
 
 pub const VERSION: u8 = 2;
 pub const SEALED_VERSION: u8 = 3;
 const HEADER_BYTES: usize = 2;
+/// How much longer a sealed datagram is than its packet, whose version it leaves out.
+pub const SEAL_BYTES: usize = 40;
 
 /// A datagram of this size passes through every network without fragmentation.
 pub const DATAGRAM_BYTES_MAX: usize = 1400;

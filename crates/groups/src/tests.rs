@@ -156,8 +156,8 @@ fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session()
     assert_eq!((cluster.heartbeat("a", 2), &cluster.proposed), (ErrorCode::NONE, &None));
     cluster.pass(SESSION / 10);
     cluster.apply();
-    let told = [cluster.heartbeat("a", 2), cluster.heartbeat("b", 2)];
-    assert_eq!(told, [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::UNKNOWN_MEMBER_ID]);
+    let said = [cluster.heartbeat("a", 2), cluster.heartbeat("b", 2)];
+    assert_eq!(said, [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::UNKNOWN_MEMBER_ID]);
     cluster.join("b", false, None, "t");
     assert_eq!(cluster.answers["b"].error(), ErrorCode::UNKNOWN_MEMBER_ID);
 }

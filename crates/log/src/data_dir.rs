@@ -29,6 +29,20 @@ pub struct DataDir {
     _locks: [Box<dyn Lock>; 2],
 }
 
+impl Identity {
+    /// Checks that the file at `path`, which names the node `found`, belongs to this node. The default identity accepts
+    /// the files of every node.
+    ///
+    /// # Errors
+    /// [`OpenError::Foreign`] if the file belongs to another node.
+    pub fn check_owner(self, path: &Path, found: Identity) -> Result<(), OpenError> {
+        if self != Identity::default() && found != self {
+            return Err(OpenError::Foreign { path: path.to_owned(), found, owner: self });
+        }
+        Ok(())
+    }
+}
+
 impl DataDir {
     /// Opens the data directory `root`. Creates it, with the identity from `fresh`, if it does not exist.
     ///

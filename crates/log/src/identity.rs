@@ -1,8 +1,6 @@
 //! The identity of a node. Each file that contains promises to the cluster names the node that made them.
 
-use crate::error::OpenError;
 use std::fmt;
-use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Identity {
@@ -25,18 +23,6 @@ impl Identity {
         let (cluster, node) = bytes.split_first_chunk::<16>()?;
         let node_id = u64::from_le_bytes(node.try_into().ok()?);
         Some(Identity { cluster_id: u128::from_le_bytes(*cluster), node_id })
-    }
-
-    /// Checks that the file at `path`, which names the node `found`, belongs to this node. The default identity accepts
-    /// the files of every node.
-    ///
-    /// # Errors
-    /// [`OpenError::Foreign`] if the file belongs to another node.
-    pub fn check_owner(self, path: &Path, found: Identity) -> Result<(), OpenError> {
-        if self != Identity::default() && found != self {
-            return Err(OpenError::Foreign { path: path.to_owned(), found, owner: self });
-        }
-        Ok(())
     }
 }
 

@@ -66,7 +66,7 @@ pub enum ReadError {
     #[error(transparent)]
     Log(#[from] seedlog_log::ReadError),
     /// The live repair will restore the records. Other nodes have them now.
-    #[error("this server is repairing its log; try another one: {0}")]
+    #[error("this node is repairing its log; try another one: {0}")]
     BeingRepaired(seedlog_log::ReadError),
     #[error("this node is not the leader")]
     NotLeader { leader: Option<LeaderHint> },

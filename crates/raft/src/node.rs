@@ -66,7 +66,7 @@ pub(crate) struct Group {
     /// Held while this node changes the membership.
     pub change_lock: Mutex<()>,
     /// The newest term in which this node, as leader, began to transfer its leadership.
-    pub handover_term: AtomicU64,
+    pub transfer_term: AtomicU64,
     /// The newest feature level to which this node, as leader, began to raise the cluster.
     pub level_proposed: AtomicU32,
     pub pristine: bool,
@@ -83,7 +83,7 @@ impl Node {
         self.group.process.stop.stopped().await
     }
 
-    /// Ends the streams that other nodes have open to this node, after the answers to their requests. A server waits
+    /// Ends the streams that other nodes have open to this node, after the answers to their requests. A node waits
     /// for these streams when it stops.
     pub fn end_peer_streams(&self) {
         self.group.process.peer_streams_end.send(true);
@@ -178,8 +178,8 @@ impl Node {
         self.group.process.in_flight.clone()
     }
 
-    pub(crate) fn handover_term(&self) -> &AtomicU64 {
-        &self.group.handover_term
+    pub(crate) fn transfer_term(&self) -> &AtomicU64 {
+        &self.group.transfer_term
     }
 
     /// Stops the node because of a failure.

@@ -27,7 +27,7 @@ pub struct Observation {
     pub leads: Option<u64>,
     /// This node began to transfer its leadership of this term. It accepts no more writes, and any voter may replace
     /// it.
-    pub hands_over: bool,
+    pub is_transferring: bool,
     /// The last entry of the log, durable or not. If the log is empty, the last purged entry.
     pub last: Option<EntryId>,
     pub purged: Option<EntryId>,
@@ -76,6 +76,13 @@ impl Monitor {
         self.node.journal().since(from)
     }
 
+    /// As [`Observation::leads`].
+    pub fn leads(&self) -> Option<u64> {
+        let metrics = self.node.raft().metrics();
+        let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
+        (metrics.state == ServerState::Leader && self.node.stop_reason().is_none()).then_some(metrics.current_term)
+    }
+
     pub fn observe(&self) -> Observation {
         let raft: &Raft = self.node.raft();
         let metrics = raft.metrics();
@@ -92,7 +99,7 @@ impl Monitor {
                 node_id: vote.leader_id.voted_for,
             }),
             leads: (running && metrics.state == ServerState::Leader).then_some(metrics.current_term),
-            hands_over: self.node.handover_term().load(Ordering::Relaxed) == metrics.current_term,
+            is_transferring: self.node.transfer_term().load(Ordering::Relaxed) == metrics.current_term,
             last: recent.last(),
             purged: recent.purged(),
             durable_end,

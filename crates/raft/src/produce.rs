@@ -190,7 +190,7 @@ impl Node {
         payload: CheckedBytes,
     ) -> Result<Pending, ProduceError> {
         if self.monitor().disk_works().is_err() {
-            // This node is about to hand over its leadership. New entries would only take memory.
+            // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
         let memory = self.admit(command, &payload).await?;

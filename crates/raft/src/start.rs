@@ -4,8 +4,8 @@ use crate::coordinator;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
-use crate::membership::handover;
 use crate::membership::own::OwnMembership;
+use crate::membership::transfer;
 use crate::node::{Group, Node, reason_of};
 use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
@@ -158,7 +158,7 @@ impl Node {
                 late_clock: LateClock::default(),
                 late_majority: LateClock::default(),
                 change_lock: Mutex::new(()),
-                handover_term: AtomicU64::new(0),
+                transfer_term: AtomicU64::new(0),
                 level_proposed: AtomicU32::new(0),
                 pristine,
                 is_out_of_service: watch::channel(false).0,
@@ -179,9 +179,9 @@ impl Node {
 fn spawn_tasks(node: &Node) {
     drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
-    drop(spawn(handover::on_full_disk(node.clone())));
-    drop(spawn(handover::on_damage(node.clone())));
-    drop(spawn(handover::on_stalled_disk(node.clone())));
+    drop(spawn(transfer::on_full_disk(node.clone())));
+    drop(spawn(transfer::on_damage(node.clone())));
+    drop(spawn(transfer::on_stalled_disk(node.clone())));
     drop(spawn(scrub::run(node.clone())));
     drop(spawn(tail_recovery::run(node.clone())));
     drop(spawn(ready::run(node.clone())));

@@ -16,7 +16,6 @@ pub mod clock;
 #[cfg(not(madsim))]
 mod dial;
 pub mod disk;
-pub mod followed_files;
 pub mod histogram;
 pub mod member_ips;
 pub mod memory;
@@ -33,6 +32,7 @@ pub mod text;
 pub mod tls;
 pub mod udp;
 pub mod watch;
+pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
 pub use buggify::scaled;

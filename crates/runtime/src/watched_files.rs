@@ -1,4 +1,4 @@
-//! [`FollowedFiles`]: small files that an operator changes while the node runs, such as keys, certificates and policies.
+//! [`WatchedFiles`]: small files that an operator changes while the node runs, such as keys, certificates and policies.
 
 use crate::clock;
 use crate::disk::{Disk, OpenMode};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How often the files are read. The contents are compared, so it does not matter how a file is replaced: Kubernetes
 /// changes a symbolic link to the directory, other tools rename a file or write into it.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 /// A change counts when the files have had the same contents for this long. Otherwise a half-written file would count.
 const SETTLED: Duration = Duration::from_millis(100);
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -24,7 +24,7 @@ pub fn rejected() -> Vec<String> {
 }
 
 /// Files that are read together, and again after each change.
-pub struct FollowedFiles {
+pub struct WatchedFiles {
     disk: Arc<dyn Disk>,
     paths: Arc<[PathBuf]>,
     last: Contents,
@@ -40,13 +40,13 @@ pub struct Unreadable {
     pub why: String,
 }
 
-impl FollowedFiles {
+impl WatchedFiles {
     /// Reads the files, whose paths are absolute.
     ///
     /// # Errors
     /// If one of them cannot be read, or is larger than 1 MiB.
-    pub async fn open(disk: Arc<dyn Disk>, paths: Vec<PathBuf>) -> Result<(FollowedFiles, Vec<Vec<u8>>), Unreadable> {
-        let mut files = FollowedFiles { disk, paths: paths.into(), last: Ok(Vec::new()) };
+    pub async fn open(disk: Arc<dyn Disk>, paths: Vec<PathBuf>) -> Result<(WatchedFiles, Vec<Vec<u8>>), Unreadable> {
+        let mut files = WatchedFiles { disk, paths: paths.into(), last: Ok(Vec::new()) };
         files.last = files.read().await;
         let contents = files.last.clone()?;
         Ok((files, contents))
@@ -59,7 +59,7 @@ impl FollowedFiles {
     /// When a file can no longer be read. The next call waits until this changes.
     pub async fn changed(&mut self) -> Result<Vec<Vec<u8>>, Unreadable> {
         loop {
-            clock::sleep(LOOK_EVERY).await;
+            clock::sleep(POLL_EVERY).await;
             let mut read = self.read().await;
             while read != self.last {
                 clock::sleep(SETTLED).await;
@@ -125,7 +125,7 @@ mod tests {
         std::os::unix::fs::symlink(at("1"), at("now")).unwrap();
         std::fs::write(at("policy"), "a").unwrap();
         let paths = vec![at("now").join("key"), at("policy")];
-        let (mut files, read) = FollowedFiles::open(Arc::new(RealDisk::new()), paths).await.unwrap();
+        let (mut files, read) = WatchedFiles::open(Arc::new(RealDisk::new()), paths).await.unwrap();
         assert_eq!(read, [b"old".to_vec(), b"a".to_vec()]);
         // As Kubernetes does it.
         std::os::unix::fs::symlink(at("2"), at("next")).unwrap();
@@ -145,7 +145,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("policy");
         std::fs::File::create(&path).unwrap().set_len(FILE_BYTES_MAX + 1).unwrap();
-        let error = FollowedFiles::open(Arc::new(RealDisk::new()), vec![path]).await.map(drop).unwrap_err();
+        let error = WatchedFiles::open(Arc::new(RealDisk::new()), vec![path]).await.map(drop).unwrap_err();
         assert_eq!(error.why, "it has 1048577 bytes, and at most 1048576 are allowed");
     }
 }

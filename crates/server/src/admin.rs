@@ -12,7 +12,8 @@ use seedlog_raft::Peer;
 
 impl Service {
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the server may or may not be removed.
+    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the node may or may not be
+    /// removed.
     pub async fn remove_server(&self, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
         let node_id = servers::parse_id(&request.id)?;
@@ -42,7 +43,7 @@ impl Service {
         };
         let before = self.monitor().status().leader_id;
         membership.transfer_leader(to).await.map_err(|error| self.change_error(error, to))?;
-        // If the request named no server, this node learns the new leader only when that leader contacts it.
+        // If the request named no node, this node learns the new leader only when that leader contacts it.
         let leader = to.or_else(|| self.monitor().status().leader_id.filter(|now| Some(*now) != before));
         Ok(TransferLeaderResponse { id: leader.map(servers::shown_id).unwrap_or_default() })
     }
@@ -50,7 +51,8 @@ impl Service {
 
 impl Service {
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the server may or may not be replaced.
+    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the node may or may not be
+    /// replaced.
     pub async fn replace_server(&self, request: ReplaceServerRequest) -> Result<ReplaceServerResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
         let (old, new) = (servers::parse_id(&request.old_id)?, servers::parse_id(&request.new_id)?);

@@ -11,7 +11,7 @@ use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The stream ends after the last entry, when the server stops, or when the client no longer listens.
+/// The stream ends after the last entry, when the node stops, or when the client no longer listens.
 ///
 /// # Errors
 /// If the caller may not administrate the cluster.

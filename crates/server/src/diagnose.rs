@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// A disk that hangs must not hide the other findings.
-const FILES_READ_WITHIN: Duration = Duration::from_secs(3);
+const FILES_READ_MAX: Duration = Duration::from_secs(3);
 
 impl Service {
     /// # Errors
@@ -40,9 +40,9 @@ impl Service {
         }
         if let Some(program) = self.program() {
             let looking = program.clone();
-            let found = clock::timeout(FILES_READ_WITHIN, in_turn(self.diagnoses(), move || looking.findings())).await;
+            let found = clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings())).await;
             answer.findings.extend(found.unwrap_or_else(|_| {
-                let what = format!("the node could not read its files within {FILES_READ_WITHIN:?}");
+                let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
                 vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk, and what the kernel logs about it")]
             }));
             answer.settings = program.settings();

@@ -37,7 +37,7 @@ impl Service {
         }
     }
 
-    /// `asked` is the server that the request named.
+    /// `asked` is the node that the request named.
     pub(crate) fn change_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
         let status = self.monitor().status();
         let is_member = |node_id| status.members.iter().any(|member| member.node_id == node_id);
@@ -45,7 +45,7 @@ impl Service {
     }
 }
 
-/// `asked` is the server that the request named.
+/// `asked` is the node that the request named.
 fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
     match error {
         ChangeError::NotLeader { .. } => ApiError::NoLeader,
@@ -62,7 +62,7 @@ fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> boo
         | ChangeError::NotCaughtUp { .. }
         | ChangeError::TooOld { .. }
         | ChangeError::NoLiveMajority { .. }) => ApiError::ChangeRefused { what: refused.to_string() },
-        // The leader is another server, which sends the reason as text.
+        // The leader is another node, which sends the reason as text.
         ChangeError::Refused { .. } if asked.is_some_and(|asked| !is_member(asked)) => {
             ApiError::UnknownServer { id: asked.map(shown_id).unwrap_or_default() }
         }

@@ -17,7 +17,7 @@ use seedlog_runtime::rpc::{Caller, Guard};
 use std::sync::Arc;
 use tonic::Status;
 
-/// A caller who may do any of these with a topic may also describe this topic, and see the servers.
+/// A caller who may do any of these with a topic may also describe this topic, and see the nodes.
 const ANY: [Action; 3] = [Action::Consume, Action::Produce, Action::Admin];
 
 /// A caller who may do any of these with a group may list and describe it.

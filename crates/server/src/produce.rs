@@ -131,7 +131,7 @@ impl Write<'_> {
 
     async fn target_in(&self, topic: &Topic) -> Result<Target, ApiError> {
         let (Append { conditions, batch, .. }, partitions) = (&self.append, topic.partitions());
-        // A sequence and an expected offset hold for one partition, so the server must not choose another one for a
+        // A sequence and an expected offset hold for one partition, so the node must not choose another one for a
         // retry.
         let is_conditional = || conditions.expected_offset.is_some() || batch.producer().is_some();
         if self.partition.is_some() || partitions <= 1 || is_conditional() {

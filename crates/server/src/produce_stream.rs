@@ -65,7 +65,7 @@ where
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
     let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
-    let mut first = pin!(none_from(|owed| service.answer(owed)));
+    let mut first = pin!(none_from(|due| service.answer(due)));
     let mut behind: VecDeque<Due> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
@@ -87,9 +87,9 @@ where
             }
         }
         if first.is_none()
-            && let Some(owed) = behind.pop_front()
+            && let Some(due) = behind.pop_front()
         {
-            first.set(Some(service.answer(owed)));
+            first.set(Some(service.answer(due)));
         }
         if taking && proposing.is_none() && service.stopping().is_set() {
             taking = false;
@@ -101,14 +101,14 @@ where
         }
         let room = behind.len() + answered.len() + usize::from(first.is_some()) < service.limits().in_flight_max;
         seedlog_runtime::select! {
-            (owed, ends) = in_place(&mut proposing), if proposing.is_some() => {
+            (due, ends) = in_place(&mut proposing), if proposing.is_some() => {
                 proposing.set(None);
                 // The refusal ends the stream: propose nothing after it.
                 taking &= !ends;
-                if is_new_name && let Due::Outcome { proposed, topic, .. } = &owed {
+                if is_new_name && let Due::Outcome { proposed, topic, .. } = &due {
                     topic_ids.insert(topic.clone(), proposed.target.topic_id);
                 }
-                behind.push_back(owed);
+                behind.push_back(due);
             }
             request = requests.next(), if taking && proposing.is_none() && room => match request {
                 Some(Ok(mut request)) => {
@@ -181,8 +181,8 @@ impl Service {
         Ok(Proposed { pending: pending.map_err(|refused| self.produce_error(refused, topic))?, target, bytes })
     }
 
-    async fn answer(&self, owed: Due) -> Answer {
-        match owed {
+    async fn answer(&self, due: Due) -> Answer {
+        match due {
             Due::Answer(answer) => answer,
             Due::Outcome { proposed, topic, in_answer, call } => match proposed.pending.outcome().await {
                 Ok(produced) => {

@@ -9,7 +9,7 @@ use seedlog_raft::Scrubbing;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The stream ends when the scrub is done, when the server stops, or when the client no longer listens.
+/// The stream ends when the scrub is done, when the node stops, or when the client no longer listens.
 ///
 /// # Errors
 /// If the caller may not administrate the cluster.
@@ -20,14 +20,14 @@ pub fn scrub(
     let node = service.open_cluster()?.clone();
     let (answers, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
-        let told = |seen| {
+        let report = |seen| {
             // A client that reads slowly misses this message and gets a later one.
             let _ = answers.try_send(Ok(shown(seen)));
         };
         let done = seedlog_runtime::select! {
             () = answers.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
-            scrubbed = node.scrub(told) => match scrubbed {
+            scrubbed = node.scrub(report) => match scrubbed {
                 Ok((seen, lost)) => Ok(ScrubResponse { lost, done: true, ..shown(seen) }),
                 Err(reason) => Err(error::stopped(reason)),
             },

@@ -1,4 +1,4 @@
-//! `log.v1.Log.GetServers`: the members of the cluster, and the other servers that gossip knows.
+//! `log.v1.Log.GetServers`: the members of the cluster, and the other nodes that gossip knows.
 
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -19,7 +19,7 @@ impl Service {
         let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
         let ready = seedlog_runtime::clock::timeout(READY_MAX, self.monitor().ready());
         if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
-            tracing::debug!("this node is not ready, so its list of the servers may be incomplete");
+            tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
         }
         let status = self.monitor().status();
         let gossip = self.gossip_servers();
@@ -56,7 +56,7 @@ impl Service {
         Ok(GetServersResponse { servers, non_members })
     }
 
-    /// A list that tells nothing about the cluster: it names this server's address as that of the leader.
+    /// A list that tells nothing about the cluster: it names this node's address as that of the leader.
     pub(crate) fn only_this_server(&self) -> GetServersResponse {
         let status = self.monitor().status();
         let own = status.members.iter().find(|member| member.node_id == status.node_id);
@@ -69,7 +69,7 @@ impl Service {
     }
 }
 
-/// A server's id in the API: 16 hex digits.
+/// A node's id in the API: 16 hex digits.
 pub fn shown_id(node_id: u64) -> String {
     format!("{node_id:016x}")
 }
@@ -86,7 +86,7 @@ pub fn parse_id(id: &str) -> Result<u64, ApiError> {
     let node_id = u64::from_str_radix(id, 16).ok().filter(|_| digits);
     // The answer does not repeat a very long text.
     match node_id.ok_or_else(|| ApiError::BadServerId { id: id.chars().take(64).collect() })? {
-        // No server has the id 0: between peers it means "none".
+        // No node has the id 0: between peers it means "none".
         0 => Err(ApiError::UnknownServer { id: id.to_owned() }),
         node_id => Ok(node_id),
     }
@@ -178,12 +178,12 @@ mod tests {
 
     #[test]
     fn members_have_names_and_the_leader_knows_the_lag_of_its_followers() {
-        let told = |leader_id| {
+        let said = |leader_id| {
             let servers = all(Some(leader_id), &[(1, true), (2, true)]);
             servers.into_iter().map(|server| (server.name, server.matched_index)).collect::<Vec<_>>()
         };
-        assert_eq!(told(2), [("name-1".into(), Some(8)), ("name-2".into(), None)]);
-        assert_eq!(told(1), [("name-1".into(), None), ("name-2".into(), None)]);
+        assert_eq!(said(2), [("name-1".into(), Some(8)), ("name-2".into(), None)]);
+        assert_eq!(said(1), [("name-1".into(), None), ("name-2".into(), None)]);
     }
 
     #[test]

@@ -23,13 +23,13 @@ use tokio::sync::Semaphore;
 /// What the node knows from gossip. Empty if it does not gossip.
 #[derive(Default)]
 pub struct GossipView {
-    /// This server is among them.
+    /// This node is among them.
     pub servers: Vec<Server>,
     /// Why datagrams were dropped, and how many.
     pub dropped: Vec<(&'static str, u64)>,
-    /// How many of the servers that count as alive are suspected to be silent.
+    /// How many of the nodes that count as alive are suspected to be silent.
     pub suspects: u64,
-    /// How often a server was newly suspected.
+    /// How often a node was newly suspected.
     pub suspicions: u64,
 }
 

@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 const STOP_MAX: Duration = Duration::from_secs(20);
 /// How long the supervisor waits before it starts a node again that has ended by itself.
 const RESTART_DELAY_MS: u64 = 300;
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 const ANSWER_MAX: Duration = Duration::from_millis(300);
 
 pub struct Supervisor {
@@ -74,8 +74,8 @@ impl Supervisor {
         }
     }
 
-    /// Ends all faults. Returns whether all nodes vote within `within`.
-    pub fn heal(&mut self, within: Duration) -> bool {
+    /// Ends all faults. Returns whether all nodes vote within `wait_max`.
+    pub fn heal(&mut self, wait_max: Duration) -> bool {
         self.steps.clear();
         self.links.restore_all(&hosts(&self.nodes));
         for node in &self.nodes {
@@ -83,12 +83,12 @@ impl Supervisor {
             node.signal(libc::SIGCONT);
         }
         (1..=NODES).for_each(|number| self.after(0, Step::Start(number)));
-        self.all_vote(within)
+        self.all_vote(wait_max)
     }
 
     /// Waits until no node is about to stop, and each node answers, and knows a leader and all voters.
-    pub fn all_vote(&mut self, within: Duration) -> bool {
-        let until = Instant::now() + within;
+    pub fn all_vote(&mut self, wait_max: Duration) -> bool {
+        let until = Instant::now() + wait_max;
         while Instant::now() < until {
             self.work();
             if self.stopping.is_empty() && (1..=NODES).all(|number| self.votes(number)) {
@@ -137,7 +137,7 @@ impl Supervisor {
             self.last_step = Instant::now();
         }
         (1..=NODES).for_each(|number| self.supervise(number));
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_EVERY);
     }
 
     fn take(&mut self, step: Step) {

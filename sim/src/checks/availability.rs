@@ -47,7 +47,7 @@ impl Availability {
         let long_enough = |since: Option<u64>, long_ns| since.is_some_and(|since| since + long_ns <= now_ns);
         let in_peace = |leader: u32, node: u32| {
             long_enough(health.undisturbed(node), SETTLED_NS)
-                && !nodes.get(&leader).is_some_and(|leader| leader.hands_over)
+                && !nodes.get(&leader).is_some_and(|leader| leader.is_transferring)
                 && (leader == node || long_enough(health.linked(leader, node), SETTLED_NS))
         };
         if let Some(Settled { term, leader, followers }) = self.settled.take() {
@@ -163,7 +163,7 @@ mod tests {
             applied: None,
             voters: vec![vec![1, 2, 3]],
             voters_since: None,
-            hands_over: false,
+            is_transferring: false,
             learners: vec![],
             members_at: None,
             matched: BTreeMap::new(),
@@ -207,11 +207,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_term_is_fine_when_the_leader_was_to_hand_over_and_could_not() {
+    fn a_new_term_is_fine_when_the_leader_was_to_transfer_and_could_not() {
         // Seed 41000067: the node that was to take over the leadership was cut off and came back much later.
         let (mut availability, health) = (Availability::default(), cut_off(well()));
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
-            nodes.entry(1).and_modify(|leader| leader.hands_over = true);
+            nodes.entry(1).and_modify(|leader| leader.is_transferring = true);
             nodes
         };
         availability.see(0, &health, &handing(led()), 3).unwrap();

@@ -279,7 +279,7 @@ mod tests {
             applied: id(committed.0, committed.1),
             voters: vec![vec![1, 2, 3]],
             voters_since: id(1, 1),
-            hands_over: false,
+            is_transferring: false,
             learners: vec![],
             members_at: id(committed.0, committed.1),
             matched: BTreeMap::new(),
@@ -314,12 +314,12 @@ mod tests {
 
     #[test]
     fn canary_two_nodes_that_were_told_of_two_leaders_of_one_term() {
-        let told = |node_id, leader| Observation {
+        let said = |node_id, leader| Observation {
             vote: Some(ObservedVote { term: 2, granted: true, node_id: leader }),
             ..node(node_id, (1, 5), (1, 4))
         };
-        assert!(sees(&[&[told(2, 1), told(3, 1)]]).is_ok());
-        assert!(sees(&[&[told(2, 1), told(3, 4)]]).is_err());
+        assert!(sees(&[&[said(2, 1), said(3, 1)]]).is_ok());
+        assert!(sees(&[&[said(2, 1), said(3, 4)]]).is_err());
     }
 
     #[test]

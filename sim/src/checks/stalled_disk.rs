@@ -1,4 +1,4 @@
-//! A leader whose disk finishes no write has a bounded number of records in memory, and hands over its leadership.
+//! A leader whose disk finishes no write has a bounded number of records in memory, and transfers the leadership.
 //!
 //! This file does not depend on the simulation: [`StalledDisk::see`] gets the observed states and returns what is
 //! wrong.
@@ -8,7 +8,7 @@ use seedlog_raft::Observation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Another node leads after this time, if the other nodes are undisturbed. The leader needs up to 4 s to notice the
-/// stall, and perhaps a second attempt to hand over.
+/// stall, and perhaps a second attempt to transfer the leadership.
 const LEFT_MAX_NS: u64 = 12_000_000_000;
 
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl StalledDisk {
             let waits = node.last.is_some_and(|last| last.index >= node.durable_end);
             let Some(stalled_ns) = health.disk_stalled_since(*number).filter(|_| waits) else { continue };
             if newest > Some(term) {
-                self.left += u64::from(node.hands_over && self.counted.insert((*number, term)));
+                self.left += u64::from(node.is_transferring && self.counted.insert((*number, term)));
                 continue;
             }
             let since_ns = before.get(number).copied().unwrap_or(now_ns).max(stalled_ns);
@@ -64,7 +64,7 @@ impl StalledDisk {
         Ok(())
     }
 
-    /// How many leaders with a stalled disk have handed over, since the last call.
+    /// How many leaders with a stalled disk have transferred the leadership, since the last call.
     pub fn take_left(&mut self) -> u64 {
         std::mem::take(&mut self.left)
     }
@@ -84,7 +84,7 @@ mod tests {
             node_id,
             vote: None,
             leads,
-            hands_over: true,
+            is_transferring: true,
             last: Some(EntryId { term: 1, index: 9 }),
             purged: None,
             durable_end: 5,

@@ -112,7 +112,7 @@ mod tests {
             node_id: 1,
             vote: None,
             leads: Some(2),
-            hands_over: false,
+            is_transferring: false,
             last: None,
             purged: None,
             durable_end: 0,

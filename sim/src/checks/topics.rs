@@ -100,12 +100,12 @@ mod tests {
 
     #[test]
     fn canaries_a_topic_that_is_gone_too_early_or_too_late() {
-        let told = |topic_id, exists, called_ns| {
+        let said = |topic_id, exists, called_ns| {
             let answer = Existence { client: 1, topic_id, exists, called_ns, returned_ns: called_ns + 1 };
             passes(|histories| histories.existences.push(answer.clone()))
         };
-        assert!(told(1, true, 15) && told(1, false, 15));
-        assert!(!told(1, true, 21) && !told(1, false, 5) && !told(2, false, 30));
+        assert!(said(1, true, 15) && said(1, false, 15));
+        assert!(!said(1, true, 21) && !said(1, false, 5) && !said(2, false, 30));
     }
 
     #[test]

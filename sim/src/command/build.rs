@@ -20,7 +20,7 @@ pub enum CompilerOutput {
 ///
 /// # Errors
 /// If cargo cannot be started or the build fails; the error has cargo's output.
-pub fn build(tree: &Path, how: How, told: CompilerOutput) -> Result<PathBuf, String> {
+pub fn build(tree: &Path, how: How, said: CompilerOutput) -> Result<PathBuf, String> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .current_dir(tree)
@@ -31,7 +31,7 @@ pub fn build(tree: &Path, how: How, told: CompilerOutput) -> Result<PathBuf, Str
             How::Usual => &[][..],
             How::Unoptimised => &["--config", "sim/unoptimised.toml"],
         })
-        .stderr(match told {
+        .stderr(match said {
             CompilerOutput::AsItComes => Stdio::inherit(),
             CompilerOutput::IfItFails => Stdio::piped(),
         })

@@ -6,7 +6,7 @@ use crate::plan::{Mirroring, Plan};
 use crate::run::Report;
 
 /// `again` is the command that repeats the run.
-pub fn tell(report: &Report, plan: &Plan, again: &str) {
+pub fn print(report: &Report, plan: &Plan, again: &str) {
     let Some(first) = report.violations.first() else { return };
     say!("seed {} failed: {}: {}", report.seed, first.check, first.what);
     for more in &report.violations[1..] {
@@ -17,26 +17,26 @@ pub fn tell(report: &Report, plan: &Plan, again: &str) {
     if let Some(at) = first.at_s {
         say!("  at      {at:.6} simulated seconds");
     }
-    tell_faults(plan);
+    print_faults(plan);
     say!("\n  last events:");
     report.last_events.iter().for_each(|event| say!("    {event}"));
     say!();
 }
 
 /// A run whose process gave no report.
-pub fn tell_broken(broken: &Broken, plan: &Plan, again: &str) {
+pub fn print_broken(broken: &Broken, plan: &Plan, again: &str) {
     const LAST_LINES: usize = 12;
     say!("seed {} failed: {}", plan.seed, broken.cause());
     say!("\n  commit  {}", commit());
     say!("  repeat  {again}");
-    tell_faults(plan);
+    print_faults(plan);
     say!("\n  last lines on stderr:");
     let lines: Vec<&str> = broken.stderr.lines().collect();
     lines[lines.len().saturating_sub(LAST_LINES)..].iter().for_each(|line| say!("    {line}"));
     say!();
 }
 
-fn tell_faults(plan: &Plan) {
+fn print_faults(plan: &Plan) {
     say!("\n  faults, in a cluster of {}:", plan.nodes);
     plan.faults.iter().for_each(|planned| say!("    {planned}"));
     if plan.faults.is_empty() {

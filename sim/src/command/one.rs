@@ -59,14 +59,14 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
     let failed = !report.violations.is_empty();
     match args.output {
         Output::Json => say!("{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),
-        Output::Text => tell(report, &plan, &again, wall_s),
+        Output::Text => print(report, &plan, &again, wall_s),
     }
     Ok(!failed)
 }
 
-fn tell(report: Report, plan: &Plan, again: &str, wall_s: f64) {
+fn print(report: Report, plan: &Plan, again: &str, wall_s: f64) {
     let simulated_s = report.simulated_ns as f64 / 1e9;
-    failure::tell(&report, plan, again);
+    failure::print(&report, plan, again);
     say!(
         "seed {}, {} nodes: {} acked, {} unanswered, {} read; {} events, trace hash {}",
         report.seed,

@@ -46,8 +46,8 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     let failure = artefact::failure(&last);
     write(&out, &to_toml(&Plan { failure, ..plan.clone() }))?;
     match &last {
-        Ok(report) => failure::tell(report, &plan, &again),
-        Err(broken) => failure::tell_broken(broken, &plan, &again),
+        Ok(report) => failure::print(report, &plan, &again),
+        Err(broken) => failure::print_broken(broken, &plan, &again),
     }
     say!("{check} still fails after {runs} runs in {wall_s:.0} s:");
     for (what, before, after) in sizes(&before, &first)

@@ -60,7 +60,7 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
                 Err(error) => trouble = Some(error),
             }
             if !json {
-                bar.suspend(|| tell(&result, seed, args.size, sums.kept.last()));
+                bar.suspend(|| print(&result, seed, args.size, sums.kept.last()));
             }
         }
         show(&bar, &sums, started);
@@ -77,7 +77,7 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
     if json {
         say!("{}", summary(&sums, &seeds, args.size, uncovered.as_deref(), wall_s));
     } else {
-        tell_all(&sums, &seeds, args.size, wall_s);
+        print_sums(&sums, &seeds, args.size, wall_s);
     }
     if let Some(directory) = &args.report {
         let all = part.report(directory, &sums, args.size)?;
@@ -88,11 +88,11 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
     Ok(sums.failed.is_empty() && uncovered.is_none())
 }
 
-fn tell(result: &Result<Report, Broken>, seed: u64, size: Size, kept: Option<&PathBuf>) {
+fn print(result: &Result<Report, Broken>, seed: u64, size: Size, kept: Option<&PathBuf>) {
     let (plan, again) = (size.plan(seed), size.again(seed));
     match result {
-        Ok(report) => failure::tell(report, &plan, &again),
-        Err(broken) => failure::tell_broken(broken, &plan, &again),
+        Ok(report) => failure::print(report, &plan, &again),
+        Err(broken) => failure::print_broken(broken, &plan, &again),
     }
     if let Some(kept) = kept {
         say!("  plan    {} (for `cargo sim run --plan` at this commit, on any machine)\n", kept.display());
@@ -116,7 +116,7 @@ fn summary(sums: &Sums, seeds: &Range<u64>, size: Size, uncovered: Option<&str>,
     })
 }
 
-fn tell_all(sums: &Sums, seeds: &Range<u64>, size: Size, wall_s: f64) {
+fn print_sums(sums: &Sums, seeds: &Range<u64>, size: Size, wall_s: f64) {
     say!("{}", sums.details(size));
     let simulated_s = sums.simulated_ns as f64 / 1e9;
     say!(

@@ -1,9 +1,11 @@
 //! Draws the details of a fault of each kind.
 
-use super::expand::RESERVE_BYTES;
 use super::fault::SCATTERED;
 use super::{At, Damage, DiskError, Fault, Point, Way};
 use rand::RngExt;
+
+/// The free space that a node reserves; small, because the simulated disk is small.
+pub(super) const RESERVE_BYTES: u64 = 512 << 10;
 
 pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
     let down_ms = rng.random_range(1..=1_500);

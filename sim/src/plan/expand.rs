@@ -1,14 +1,11 @@
 //! Expands a seed into a plan.
 
-use super::draw::draw;
+use super::draw::{RESERVE_BYTES, draw};
 use super::fault::SCATTERED;
 use super::{Buggified, Config, Fault, Network, Plan, Planned, Target, Way, Workload, buggify, topics, upgrade};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
-
-/// The free space that a node reserves; small, because the simulated disk is small.
-pub(super) const RESERVE_BYTES: u64 = 512 << 10;
 
 /// The size of the largest batches: eight records of 4 KiB each, with their headers. A quarter of the seeds have them,
 /// and a limit for messages into which such a batch just fits.
@@ -167,7 +164,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     }
     let mut rng = keyed(seed, &["plan".into(), "fault".into(), "leader's disk stalled".into()]);
     if nodes > 1 && rng.random_bool(0.2) {
-        // The leader needs time to notice the stall and to hand over, so no other fault begins meanwhile.
+        // The leader needs time to notice the stall and to transfer the leadership, so no other fault begins meanwhile.
         let at_ms = rng.random_range(3_000..trouble_ms - ALONE_MS);
         faults.retain(|planned| !(at_ms..at_ms + ALONE_MS).contains(&planned.at_ms));
         let fault = Fault::StalledDisk { for_ms: rng.random_range(ALONE_MS..2 * ALONE_MS) };

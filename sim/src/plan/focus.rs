@@ -5,8 +5,8 @@
 //! The focuses take turns, so that any 25 seeds in a row have all of them.
 
 use super::buggify::Buggified;
+use super::draw::RESERVE_BYTES;
 use super::draw::draw;
-use super::expand::RESERVE_BYTES;
 use super::{At, Damage, DiskError, Fault, Plan, Planned, Point, Target, Topics, Way, Workload};
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;

@@ -164,7 +164,7 @@ pub struct Workload {
     pub callers: u32,
     /// Clients that stop in the middle and begin anew with the same producer id.
     pub resumers: u32,
-    /// Clients that find a server by themselves and follow the tail.
+    /// Clients that find a node by themselves and follow the tail.
     pub cluster_consumers: u32,
     /// Idempotent producers that speak Kafka's protocol.
     pub kafka_producers: u32,

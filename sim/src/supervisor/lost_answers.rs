@@ -9,7 +9,7 @@ use madsim::task::NodeId;
 use tokio::sync::oneshot;
 
 /// How often the supervisor checks whether the producer has its connection.
-const LOOK_EVERY_MS: u64 = 5;
+const POLL_EVERY_MS: u64 = 5;
 /// How long the producer may take to connect. The cluster may have no leader at first.
 const CONNECT_MAX_MS: u64 = 8_000;
 
@@ -41,7 +41,7 @@ impl Supervisor {
             // The producer's machine may be gone.
             let _ = losing.cut.send(());
         } else if now_ns() < losing.until_ns {
-            self.after_ms(LOOK_EVERY_MS, Action::LosingAnswers(losing));
+            self.after_ms(POLL_EVERY_MS, Action::LosingAnswers(losing));
         }
     }
 }

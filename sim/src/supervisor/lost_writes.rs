@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// How often the conditions for the fault are checked.
-const LOOK_EVERY_MS: u64 = 5;
+const POLL_EVERY_MS: u64 = 5;
 const HAPPENED: &str = "writes_silently_lost";
 
 /// The content of the disk when the fault began.
@@ -68,7 +68,7 @@ impl Supervisor {
             return;
         }
         let Some((leader, term, last)) = self.may_lose(&earlier) else {
-            return self.after_ms(LOOK_EVERY_MS, Action::LoseWrites(earlier));
+            return self.after_ms(POLL_EVERY_MS, Action::LoseWrites(earlier));
         };
         let Earlier { at, files, down_ms, seed, what, .. } = earlier;
         self.crash(at, None);

@@ -5,7 +5,7 @@ use crate::world::now_ns;
 use madsim::runtime::Handle;
 use seedlog_log::EntryId;
 
-/// A leaving node hands over its leadership, asks for its removal, waits for the answer, and stops.
+/// A leaving node transfers the leadership, asks for its removal, waits for the answer, and stops.
 const LEAVE_MAX_MS: u64 = 45_000;
 /// How often the supervisor checks whether the removal is certain.
 const SEE_DEPARTED_MS: u64 = 300;

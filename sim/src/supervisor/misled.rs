@@ -10,7 +10,7 @@ use crate::world::now_ns;
 use seedlog_runtime::rng::keyed;
 
 /// How often the supervisor checks whether the next step can begin.
-const LOOK_EVERY_MS: u64 = 20;
+const POLL_EVERY_MS: u64 = 20;
 /// How many entries only the first leader gets. They are more than a small segment has, so that a repair could take a
 /// whole segment from this leader.
 const UNCOMMITTED_ENTRIES: usize = 42;
@@ -73,7 +73,7 @@ impl Supervisor {
             misleading.until_ns = now_ns() + (misleading.down_ms + misleading.alone_ms) * 1_000_000;
             misleading.alone = true;
         }
-        self.after_ms(LOOK_EVERY_MS, Action::Misleading(misleading));
+        self.after_ms(POLL_EVERY_MS, Action::Misleading(misleading));
     }
 
     /// Damages a follower of the new leader: it loses the segment with the committed entries that replace the first

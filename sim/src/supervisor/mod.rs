@@ -53,7 +53,7 @@ const SHUTDOWN_MAX_MS: u64 = 20_000;
 /// How long the supervisor waits before it restarts a node that stopped by itself.
 const RESTART_DELAY_MS: u64 = 200;
 
-const LOOK_AGAIN_NS: u64 = 20_000_000;
+const POLL_EVERY_NS: u64 = 20_000_000;
 
 enum Action {
     Begin(Target, Fault),
@@ -266,8 +266,8 @@ impl Supervisor {
         self.run_until(self.plan.trouble_ms * 1_000_000, false).await;
     }
 
-    /// Ends all faults. Returns whether every node serves within `within`.
-    pub async fn heal(&mut self, within: Duration) -> bool {
+    /// Ends all faults. Returns whether every node serves within `wait_max`.
+    pub async fn heal(&mut self, wait_max: Duration) -> bool {
         self.world.event("heal");
         self.actions.clear();
         self.links.restore_all();
@@ -299,27 +299,27 @@ impl Supervisor {
         if let Some(at) = self.damaged {
             self.after_ms(1, Action::SeeSound { at, was_sound: false });
         }
-        self.serves_within(within).await
+        self.serves_in_time(wait_max).await
     }
 
-    /// All machines lose power while clients still work. Returns whether every node then serves within `within`.
-    pub async fn last_power_loss(&mut self, power_seed: u64, within: Duration) -> bool {
+    /// All machines lose power while clients still work. Returns whether every node then serves within `wait_max`.
+    pub async fn last_power_loss(&mut self, power_seed: u64, wait_max: Duration) -> bool {
         self.world.event("last power loss");
         for at in 0..self.nodes.len() {
             self.crash(at, Some(self.power_seed_of(at, power_seed)));
             self.at(now_ns() + 50_000_000, Action::Restart { at });
         }
-        self.serves_within(within).await
+        self.serves_in_time(wait_max).await
     }
 
     /// Flips a synced bit in a node's log while the node is down, and restarts it. Returns the node's number and what
     /// it did.
-    pub async fn rot(&mut self, seed: u64, within: Duration) -> (u32, Rotten) {
+    pub async fn rot(&mut self, seed: u64, wait_max: Duration) -> (u32, Rotten) {
         let at = if self.nodes.len() > 1 { seed as usize / 7 % self.nodes.len() } else { 0 };
         // Damage in a batch without a seal looks like a torn tail. A node seals its last batch after 100 ms.
-        let (mut operations, end_ns) = (None, now_ns() + within.as_nanos() as u64);
+        let (mut operations, end_ns) = (None, now_ns() + wait_max.as_nanos() as u64);
         while operations.replace(self.nodes[at].machine.disk.operations()) != operations && now_ns() < end_ns {
-            self.settle(Duration::from_millis(250)).await;
+            self.settle(Duration::from_millis(500)).await;
         }
         self.crash(at, None);
         let machine = &self.nodes[at].machine;
@@ -340,7 +340,7 @@ impl Supervisor {
         self.world.event(format!("a bit flips in {} of node {number}, at {position:?}", path.display()));
         self.rotten = Some(at);
         self.restart(at);
-        let rotten = match self.serves_within(within).await {
+        let rotten = match self.serves_in_time(wait_max).await {
             _ if self.refused => Rotten::Refuses,
             true => Rotten::Serves,
             false => Rotten::Neither,
@@ -363,8 +363,8 @@ impl Supervisor {
         self.refused
     }
 
-    async fn serves_within(&mut self, within: Duration) -> bool {
-        self.run_until(now_ns() + within.as_nanos() as u64, true).await;
+    async fn serves_in_time(&mut self, wait_max: Duration) -> bool {
+        self.run_until(now_ns() + wait_max.as_nanos() as u64, true).await;
         self.all_ready()
     }
 
@@ -415,7 +415,7 @@ impl Supervisor {
 
     async fn run_until(&mut self, end_ns: u64, until_ready: bool) {
         loop {
-            self.tell_health();
+            self.update_health();
             self.see_progress();
             self.see_gossip_keys();
             self.see_whole();
@@ -427,7 +427,7 @@ impl Supervisor {
             let next = self.actions.first_key_value().map_or(end_ns, |((at, _), _)| (*at).min(end_ns));
             // Wakes up often: other tasks complain without a signal, and there is none when a ready node has a leader
             // again.
-            let next = if self.nodes.len() > 1 { next.min(now_ns() + LOOK_AGAIN_NS) } else { next };
+            let next = if self.nodes.len() > 1 { next.min(now_ns() + POLL_EVERY_NS) } else { next };
             let wait = madsim::time::sleep(Duration::from_nanos(next.saturating_sub(now_ns())));
             seedlog_runtime::select! {
                 said = self.signals.recv() => self.on(said.expect("the machines hold senders")),
@@ -662,7 +662,7 @@ impl Supervisor {
     }
 
     /// Tells the world which nodes and links are undisturbed.
-    fn tell_health(&self) {
+    fn update_health(&self) {
         let now_ns = now_ns();
         let mut world = self.world.lock();
         if let Some(recording) = &mut world.recording {

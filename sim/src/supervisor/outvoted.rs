@@ -14,7 +14,7 @@ use seedlog_runtime::disk::sim::CrashAt;
 use std::path::PathBuf;
 
 /// How often the supervisor checks whether another node leads.
-const LOOK_EVERY_MS: u64 = 20;
+const POLL_EVERY_MS: u64 = 20;
 /// The size of the records that only the first leader gets. They are longer than the new leader's first entries, so
 /// that a part of them stays behind those if the truncation is not durable.
 const LAST_WORDS_BYTES: usize = 2 << 10;
@@ -88,6 +88,6 @@ impl Supervisor {
             node.machine.disk.disarm_crash();
             return;
         }
-        self.after_ms(LOOK_EVERY_MS, Action::Outvoting(outvoting));
+        self.after_ms(POLL_EVERY_MS, Action::Outvoting(outvoting));
     }
 }

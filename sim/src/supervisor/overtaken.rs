@@ -11,7 +11,7 @@ use crate::world::{now_ns, range};
 use std::collections::BTreeMap;
 
 /// How often the supervisor checks whether the next step can begin.
-const LOOK_EVERY_MS: u64 = 20;
+const POLL_EVERY_MS: u64 = 20;
 
 pub(super) struct Overtaking {
     number: u32,
@@ -65,7 +65,7 @@ impl Supervisor {
             }
             return;
         }
-        self.after_ms(LOOK_EVERY_MS, Action::Overtaking(overtaking));
+        self.after_ms(POLL_EVERY_MS, Action::Overtaking(overtaking));
     }
 
     /// Asks the new leader to trim its log. Returns whether it has trimmed all entries for which the first leader may

@@ -51,7 +51,7 @@ impl Timeline {
         })
     }
 
-    /// When the message left and arrived. Only the time at the server is exact.
+    /// When the message left and arrived. Only the time at the node is exact.
     pub(super) fn ends(&self, message: &Message) -> (u64, u64) {
         match message.is_answer {
             true => (message.at_ns, message.at_ns + self.latency_ns_min),

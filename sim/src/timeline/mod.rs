@@ -21,7 +21,7 @@ pub struct Timeline {
     pub title: String,
     pub nodes: u32,
     pub end_ns: u64,
-    /// The minimal latency of a message. Only the server's end of a message is recorded; the other end is drawn at this
+    /// The minimal latency of a message. Only the node's end of a message is recorded; the other end is drawn at this
     /// distance.
     pub latency_ns_min: u64,
     pub violations: Vec<Violation>,
@@ -55,7 +55,7 @@ pub struct Event {
     pub text: String,
 }
 
-/// A request or an answer, with the time at its server.
+/// A request or an answer, with the time at its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Message {
     pub at_ns: u64,

@@ -141,7 +141,7 @@ fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<Taken, BackupErro
             }
         }
         Ok(_) => {}
-        // The next backup asks another server.
+        // The next backup asks another node.
         Err(BackupError::Call(_) | BackupError::Behind { .. } | BackupError::NoCluster) => {}
         Err(error) => world.complain("backup", format!("a backup failed: {error}")),
     }

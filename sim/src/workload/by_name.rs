@@ -1,4 +1,4 @@
-//! A client that knows only the names of the topics. It writes to all of them and leaves the partition to the server or
+//! A client that knows only the names of the topics. It writes to all of them and leaves the partition to the node or
 //! the library. Its writes create a topic that was deleted, and its reads must never get one.
 
 use super::*;
@@ -80,7 +80,7 @@ impl ByName {
     }
 }
 
-/// Reads the first record of a partition, and notes which topic has the name. Returns whether the server answered.
+/// Reads the first record of a partition, and notes which topic has the name. Returns whether the node answered.
 pub async fn read(world: World, client: Client, topic: &'static str, partition: u32) -> bool {
     let (known, called_ns) = (world.lock().history.find((topic, partition)), now_ns());
     let reading = async {

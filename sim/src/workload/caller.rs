@@ -1,4 +1,4 @@
-//! Chooses the server that a client asks. The client stays with one server for a while, and changes after an error or
+//! Chooses the node that a client asks. The client stays with one node for a while, and changes after an error or
 //! after a random number of calls.
 
 use super::{bound, client_of};
@@ -10,7 +10,7 @@ use seedlog_client::{Client, Error};
 use seedlog_runtime::rng::keyed;
 use std::time::Duration;
 
-/// The most calls that a client makes before it changes the server.
+/// The most calls that a client makes before it changes the node.
 const STAY_MAX: u32 = 60;
 
 pub struct Caller {
@@ -18,7 +18,7 @@ pub struct Caller {
     nodes: u32,
     at: u32,
     place: Place,
-    /// The number of calls until the client changes the server.
+    /// The number of calls until the client changes the node.
     stay: u32,
     rng: ChaCha12Rng,
     tail_records_max: u32,
@@ -85,26 +85,26 @@ impl Caller {
         self.client().clone()
     }
 
-    /// Call this when a call or stream has failed. It chooses the server for the next call at random; this may be the
+    /// Call this when a call or stream has failed. It chooses the node for the next call at random; this may be the
     /// same one.
     pub fn failed(&mut self) {
         self.client = None;
         self.move_on();
     }
 
-    /// The server of the last call.
+    /// The node of the last call.
     pub fn node(&self) -> u32 {
         self.at
     }
 
-    /// The number of records to read from a stream before the client changes the server.
+    /// The number of records to read from a stream before the client changes the node.
     pub fn patience(&mut self) -> u64 {
         if self.nodes == 1 { u64::MAX } else { self.rng.random_range(1..=2_000) }
     }
 
     fn move_on(&mut self) {
         if self.nodes > 1 {
-            // Usually another server, sometimes the same one again.
+            // Usually another node, sometimes the same one again.
             self.at = self.rng.random_range(1..=self.nodes);
             self.client = None;
         }

@@ -84,7 +84,7 @@ pub async fn produce(mut maker: Maker) {
     }
 }
 
-/// Whether the server complained about a sequence number. No client that is the only one with its producer id, and
+/// Whether the node complained about a sequence number. No client that is the only one with its producer id, and
 /// repeats only what it sent before, may get this error.
 pub fn is_out_of_sequence(error: &Error) -> bool {
     use ApiError::{EpochTooOld, SequenceGap, SequenceTooOld};
@@ -230,7 +230,7 @@ pub fn produced(Delivered { offset, repeated, partition, topic_id }: Delivered) 
 }
 
 /// Follows the tail. Only trimmed records may be missing.
-pub async fn follow(maker: Maker) {
+pub async fn tail(maker: Maker) {
     let Maker { client: number, place, mut rng, plan, world, .. } = maker;
     let mut tail = find_at(number, &plan, place).tail(Start::Earliest);
     loop {
@@ -254,7 +254,7 @@ pub async fn follow(maker: Maker) {
 }
 
 /// The same for all partitions of a topic. `got` sees each record.
-pub async fn follow_topic(maker: Maker, got: impl Fn(&Record)) {
+pub async fn tail_topic(maker: Maker, got: impl Fn(&Record)) {
     let Maker { client: number, place, mut rng, plan, world, .. } = maker;
     let mut tail = find_topic(number, &plan, place).topic_tail(Start::Earliest);
     loop {

@@ -5,7 +5,7 @@ use crate::history::Seen;
 use seedlog_client::Start;
 
 /// Follows the tail. After each interruption, continues one past the last record that it saw.
-pub async fn follow(maker: Maker) {
+pub async fn tail(maker: Maker) {
     let Maker { client: number, place, mut rng, plan, world, .. } = maker;
     let mut next = None::<u64>;
     let mut caller = Caller::new(&plan, number).at(place).with_tail(if number.is_multiple_of(2) { 1 } else { 16 });
@@ -16,7 +16,7 @@ pub async fn follow(maker: Maker) {
             madsim::time::sleep(backoff(&mut rng)).await;
             continue;
         };
-        // Without a record for long, tries another server: the node may be down, the link cut, or no client producing.
+        // Without a record for long, tries another node: the node may be down, the link cut, or no client producing.
         let mut patience = caller.patience();
         while patience > 0 {
             let Ok(Some(record)) = madsim::time::timeout(PATIENCE, records.next()).await else { break };

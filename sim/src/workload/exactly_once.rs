@@ -56,7 +56,7 @@ impl Registered {
             let added = self.add(maker);
             let (acked, error) = self.exchange(maker, requests, answers).await;
             if error.is_none() && maker.rng.random_bool(0.05) {
-                // The client acts as if the answers were lost, and asks another server.
+                // The client acts as if the answers were lost, and asks another node.
                 stream = None;
                 continue;
             }
@@ -165,7 +165,7 @@ async fn settle(maker: &Maker, sent: &[Open], answers: &mut ProduceResults) -> (
             Err(error) => {
                 world.event(format!("producer {client} call {call}: {error}"));
                 is_gone(world, *client, call.place, &error);
-                // A batch may overtake an earlier one whose server had to wait for a leader.
+                // A batch may overtake an earlier one whose node had to wait for a leader.
                 let follows = sent[..nth].iter().any(|earlier| earlier.call.place == call.place);
                 let has_overtaken = follows && matches!(error, Error::Server(ApiError::SequenceGap { .. }));
                 if cluster::is_out_of_sequence(&error) && !has_overtaken {

@@ -68,7 +68,7 @@ pub async fn read_old(maker: Maker, node: u32) {
     }
 }
 
-/// Complains if a server said that a record is trimmed which no node has trimmed.
+/// Complains if a node said that a record is trimmed which no node has trimmed.
 pub(super) fn check_trimmed(world: &World, client: u32, place: Place, error: &Error) {
     if let Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) = *error
         && asked < first

@@ -2,11 +2,11 @@
 //! one may only read, and the tenant may use only one topic.
 
 use super::{GUEST, PATIENCE, TENANT, cluster, producer};
-use crate::access::PolicyDisk;
 use crate::histories::Place;
 use crate::history::Produce;
 use crate::machine::address;
 use crate::plan::{NAMES, Plan};
+use crate::policy::PolicyDisk;
 use crate::world::World;
 use futures_util::StreamExt as _;
 use rand::RngExt as _;
@@ -63,7 +63,7 @@ const WITHOUT_A_TOPIC: [&str; 2] = ["GetServers", "RegisterProducer"];
 const OF_THE_TENANT: &str = NAMES[0];
 
 /// Nodes read their policy again within this time.
-const READ_AGAIN_WITHIN: Duration = Duration::from_millis(1_500);
+const READ_AGAIN_MAX: Duration = Duration::from_millis(1_500);
 
 /// `policies` are the disks with the policies of all nodes.
 pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<PolicyDisk>) {
@@ -82,7 +82,7 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
         }
         policies.iter().for_each(|policy| policy.replace(number));
         world.fired("policy_replaced");
-        let until = madsim::time::Instant::now() + READ_AGAIN_WITHIN;
+        let until = madsim::time::Instant::now() + READ_AGAIN_MAX;
         while madsim::time::Instant::now() < until {
             let node = rng.random_range(1..=plan.nodes);
             let call = calls[rng.random_range(0..calls.len())];

@@ -11,7 +11,7 @@ pub const WORKERS: &str = "workers";
 const PATIENT: &str = "patient";
 /// Longer than a run.
 const NEVER: Duration = Duration::from_secs(600);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 pub struct Member {
     pub client: u32,
@@ -99,7 +99,7 @@ impl Member {
                 world.event(format!("consumer {client} joins {group}"));
                 return Life { member: self, group, topic, consumer, polled: None, revoked_in: None };
             }
-            madsim::time::sleep(LOOK_EVERY).await;
+            madsim::time::sleep(POLL_EVERY).await;
         }
     }
 }
@@ -115,7 +115,7 @@ impl Life<'_> {
         let (Member { client, world, .. }, group) = (self.member, self.group);
         madsim::time::sleep(pause(5, rng)).await;
         self.process();
-        let Ok(polled) = madsim::time::timeout(5 * LOOK_EVERY, self.consumer.poll(rng.random_range(1..200))).await
+        let Ok(polled) = madsim::time::timeout(5 * POLL_EVERY, self.consumer.poll(rng.random_range(1..200))).await
         else {
             return;
         };
@@ -164,17 +164,29 @@ impl Life<'_> {
 pub async fn watch(plan: Plan, world: World) {
     let mut caller = Caller::new(&plan, MEMBERS);
     loop {
-        madsim::time::sleep(5 * LOOK_EVERY).await;
+        madsim::time::sleep(5 * POLL_EVERY).await;
         committed(&mut caller, &plan, &world).await;
     }
 }
 
-/// Returns when the group has committed all acknowledged records.
-pub async fn caught_up(plan: Plan, world: World) {
+/// Returns when the group has committed all acknowledged records. Complains if its offsets stay for `pause_max`.
+pub async fn caught_up(plan: Plan, world: World, pause_max: Duration) {
     let mut caller = Caller::new(&plan, MEMBERS);
     let is_at_end = |(place, offset): &(Place, u64)| *offset >= world.lock().history[*place].acked_next_offset();
-    while !committed(&mut caller, &plan, &world).await.is_some_and(|offsets| offsets.iter().all(is_at_end)) {
-        madsim::time::sleep(LOOK_EVERY).await;
+    let mut last = None;
+    while !last.as_ref().is_some_and(|offsets: &Vec<_>| offsets.iter().all(is_at_end)) {
+        let changed = async {
+            loop {
+                match committed(&mut caller, &plan, &world).await {
+                    Some(now) if Some(&now) != last.as_ref() => return now,
+                    _ => madsim::time::sleep(POLL_EVERY).await,
+                }
+            }
+        };
+        let Ok(now) = madsim::time::timeout(pause_max, changed).await else {
+            return world.complain("groups", "after heal the group did not commit all records in time");
+        };
+        last = Some(now);
     }
     world.fired("group_caught_up");
 }

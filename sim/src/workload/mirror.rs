@@ -98,13 +98,13 @@ impl MirrorMachine {
         node.spawn(comparing).await.expect("it is not killed any more");
     }
 
-    /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `within` this
+    /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `wait_max` this
     /// time.
-    pub async fn behind(&self, restored: &Plan, within: Duration) {
+    pub async fn behind(&self, restored: &Plan, wait_max: Duration) {
         let (here, restored) = (self.here.clone(), restored.clone());
         self.end();
         let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
-        if madsim::time::timeout(within, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
+        if madsim::time::timeout(wait_max, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
             self.here.world.complain("mirror", "a mirror neither copies a restored source nor stops");
         }
         Handle::current().kill(node.id());

@@ -40,8 +40,6 @@ pub use reader::read_copy;
 #[cfg(madsim)]
 pub use window::fill_window;
 
-#[cfg(madsim)]
-use crate::access::PolicyDisk;
 #[cfg(not(madsim))]
 use crate::chaos::address;
 use crate::histories::{CallId, Existence, Place};
@@ -49,6 +47,8 @@ use crate::history::{Call, Outcome, Produce, Said};
 #[cfg(madsim)]
 use crate::machine::address;
 use crate::plan::Plan;
+#[cfg(madsim)]
+use crate::policy::PolicyDisk;
 use crate::world::{World, now_ns};
 #[cfg(madsim)]
 use backup::BackupMachine;
@@ -133,7 +133,7 @@ impl Working {
     }
 }
 
-/// Complains if a server said that an offset is out of a range that contains the offset, or sent other records.
+/// Complains if a node said that an offset is out of a range that contains the offset, or sent other records.
 fn sent_away(world: &World, client: u32, place: Place, error: &Error) {
     is_gone(world, client, place, error);
     if let Error::OtherHistory { .. } = error {
@@ -285,7 +285,7 @@ impl Clients {
             reading.push(node.spawn(spread(client).read(fetcher::ask)));
         }
         for (client, node) in (CONSUMERS..).zip(&self.consumers) {
-            reading.push(node.spawn(spread(client).read(consumer::follow)));
+            reading.push(node.spawn(spread(client).read(consumer::tail)));
         }
         for (client, node) in (CLUSTER_PRODUCERS..).zip(&self.cluster_producers) {
             // Every second producer has many records in flight.
@@ -303,8 +303,8 @@ impl Clients {
         for (client, node) in (CLUSTER_CONSUMERS..).zip(&self.cluster_consumers) {
             // Every second consumer follows all partitions of its topic.
             reading.push(match client % 2 {
-                0 => node.spawn(spread(client).read(cluster::follow)),
-                _ => node.spawn(spread(client).read(|maker| cluster::follow_topic(maker, |_| {}))),
+                0 => node.spawn(spread(client).read(cluster::tail)),
+                _ => node.spawn(spread(client).read(|maker| cluster::tail_topic(maker, |_| {}))),
             });
         }
         let lasting = |post: topics::Post| {
@@ -316,7 +316,7 @@ impl Clients {
             writing.push(node.spawn(lasting(spread(client)).write(kafka::producer::produce)));
         }
         for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
-            reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::follow)));
+            reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::tail)));
         }
         #[cfg(madsim)]
         {
@@ -448,10 +448,10 @@ impl Clients {
 
     /// Waits until the consumer group has processed and committed all records, if this run has one.
     #[cfg(madsim)]
-    pub async fn group_catches_up(&self, plan: &Plan, world: &World) {
+    pub async fn group_catches_up(&self, plan: &Plan, world: &World, pause_max: Duration) {
         if plan.workload.members > 0 {
             self.reader
-                .spawn(members::caught_up(plan.clone(), world.clone()))
+                .spawn(members::caught_up(plan.clone(), world.clone(), pause_max))
                 .await
                 .expect("the reader does not panic");
         }
@@ -464,7 +464,7 @@ impl Clients {
     }
 }
 
-/// What the server said at the last try.
+/// What the node said at the last try.
 fn refusal(error: &Error) -> Option<&ApiError> {
     match error {
         Error::Server(refusal) => Some(refusal),

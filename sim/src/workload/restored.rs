@@ -104,7 +104,7 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A batch whose header claims `count` records. A server would refuse it, but the log reads only the header.
+/// A batch whose header claims `count` records. A node would refuse it, but the log reads only the header.
 fn claiming(count: u32) -> Result<Batch, Failure> {
     const LAST_OFFSET_DELTA: usize = 23;
     const COUNT: usize = 57;

@@ -42,10 +42,7 @@ pub fn copier(from: Post, to: Post) -> (impl Future<Output = ()>, impl Future<Ou
         maker.world.fired("copied");
         Some((maker.world.calls(maker.place, noted), Record { value: value.into(), ..record }))
     };
-    (
-        from.read(move |maker| cluster::follow_topic(maker, got.clone())),
-        to.write(move |maker| work(maker, copy.clone())),
-    )
+    (from.read(move |maker| cluster::tail_topic(maker, got.clone())), to.write(move |maker| work(maker, copy.clone())))
 }
 
 /// `next` notes the next record of the input, if there is one.

@@ -4,8 +4,8 @@ use super::*;
 use seedlog_client::{DEFAULT_TOPIC, Topic};
 use seedlog_runtime::rng::keyed;
 
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// All clients of a topic wait for its creation, so the administrator soon asks another server.
+const POLL_EVERY: Duration = Duration::from_millis(20);
+/// All clients of a topic wait for its creation, so the administrator soon asks another node.
 const CALL_MAX: Duration = Duration::from_secs(1);
 
 /// Creates the topic. If the plan says so, deletes it and creates it again until the clients stop.
@@ -27,7 +27,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
         }
         let until_ns = now_ns() + pause(plan.topics.life_ms_mean, &mut rng).as_nanos() as u64;
         while now_ns() < until_ns && !world.stopping() {
-            madsim::time::sleep(LOOK_EVERY).await;
+            madsim::time::sleep(POLL_EVERY).await;
         }
         if world.stopping() {
             return;
@@ -98,7 +98,7 @@ impl Post {
             let found = self.world.lock().history.find(self.partition);
             match found.filter(|_| found != done) {
                 Some(place) => work(Maker::new(self.client, place, &self.plan, &self.world)).await,
-                None => madsim::time::sleep(LOOK_EVERY).await,
+                None => madsim::time::sleep(POLL_EVERY).await,
             }
             done = found.or(done);
         }
@@ -115,7 +115,7 @@ impl Post {
                 }
                 let mut working = std::pin::pin!(working);
                 while !producer::is_long_deleted(&world, place)
-                    && madsim::time::timeout(5 * LOOK_EVERY, &mut working).await.is_err()
+                    && madsim::time::timeout(5 * POLL_EVERY, &mut working).await.is_err()
                 {}
             }
         };

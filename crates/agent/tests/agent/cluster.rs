@@ -108,7 +108,7 @@ async fn the_leader_of_two_leaves_when_it_stops_and_the_other_node_goes_on_alone
 }
 
 #[tokio::test]
-async fn a_leader_that_stops_hands_over_before_it_closes_its_port() {
+async fn a_leader_that_stops_transfers_the_leadership_before_it_closes_its_port() {
     let first = start(config("node-0", &[])).await;
     let second = start(config("node-1", &[&first])).await;
     until("two voters", || [&first, &second].iter().all(|agent| voters(agent) == 2)).await;

@@ -75,7 +75,7 @@ async fn a_record_comes_back_whole_with_its_place() {
         headers: vec![Header { name: "trace".into(), value: "7".into() }],
         timestamp_ms: Some(-1),
         r#type: 4,
-        // Set by the server, so it is ignored here.
+        // Set by the node, so it is ignored here.
         offset: 99,
         partition: 99,
         term: 99,
@@ -261,7 +261,7 @@ async fn the_servers_are_this_one_which_leads() {
     let mut client = client!(agent);
     client.produce(batch(["a", "b"].map(String::from))).await.unwrap();
     let servers = client.get_servers(GetServersRequest {}).await.unwrap().into_inner().servers;
-    let [server] = &servers[..] else { panic!("one server, not {servers:?}") };
+    let [server] = &servers[..] else { panic!("one node, not {servers:?}") };
     assert_eq!(server.id, format!("{:016x}", agent.identity().node_id));
     assert_eq!(server.cluster_id, format!("{:032x}", agent.identity().cluster_id));
     assert_eq!(server.rpc_addr, agent.rpc_addr().to_string());
@@ -278,7 +278,7 @@ async fn the_servers_are_listed_with_all_that_was_acked_from_the_first_moment_af
         let agent = Agent::start(config, disk.clone()).await.expect("it starts");
         let mut client = client!(agent);
         let servers = client.get_servers(GetServersRequest {}).await.unwrap().into_inner().servers;
-        let [server] = &servers[..] else { panic!("one server, not {servers:?}") };
+        let [server] = &servers[..] else { panic!("one node, not {servers:?}") };
         assert_eq!((server.is_leader, server.appended_records), (true, round * 100), "{server:?}");
         client.produce(batch((0..100).map(|number| number.to_string()))).await.unwrap();
         agent.shutdown().await;

@@ -1,7 +1,7 @@
 //! A backup in an S3-compatible bucket.
 
+use super::MANIFEST;
 use crate::error::Error;
-use crate::manifest;
 use bytes::Bytes;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
@@ -60,14 +60,14 @@ impl Bucket {
     }
 
     pub async fn read_manifest(&mut self) -> Result<Option<Bytes>, Error> {
-        let (bytes, version) = self.read(manifest::FILE).await?.unzip();
+        let (bytes, version) = self.read(MANIFEST).await?.unzip();
         self.manifest = version;
         Ok(bytes)
     }
 
     pub async fn replace_manifest(&mut self, bytes: Bytes) -> Result<(), Error> {
         let mode = self.manifest.clone().map_or(PutMode::Create, PutMode::Update);
-        let path = self.folder.clone().join(manifest::FILE);
+        let path = self.folder.clone().join(MANIFEST);
         match self.store.put_opts(&path, bytes.into(), PutOptions::from(mode)).await {
             Ok(written) => {
                 self.manifest = Some(UpdateVersion { e_tag: written.e_tag, version: written.version });
@@ -76,7 +76,7 @@ impl Bucket {
             Err(object_store::Error::Precondition { .. } | object_store::Error::AlreadyExists { .. }) => {
                 Err(Error::Busy { target: self.url.clone() })
             }
-            Err(error) => Err(self.failed("write", manifest::FILE, error)),
+            Err(error) => Err(self.failed("write", MANIFEST, error)),
         }
     }
 }

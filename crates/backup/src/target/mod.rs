@@ -8,7 +8,6 @@ mod bucket;
 mod directory;
 
 use crate::error::Error;
-use crate::manifest;
 use bytes::Bytes;
 use directory::Directory;
 use seedlog_runtime::disk::Disk;
@@ -16,6 +15,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+
+/// The name of the only file that changes.
+pub const MANIFEST: &str = "manifest";
 
 pub enum Target {
     Directory(Directory),
@@ -79,7 +81,7 @@ impl Target {
 
     pub async fn read_manifest(&mut self) -> Result<Option<Bytes>, Error> {
         match self {
-            Target::Directory(directory) => directory.read(manifest::FILE).await,
+            Target::Directory(directory) => directory.read(MANIFEST).await,
             #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.read_manifest().await,
         }
@@ -89,7 +91,7 @@ impl Target {
     /// [`Error::Busy`] if another backup has replaced the manifest since this value read or wrote it.
     pub async fn replace_manifest(&mut self, bytes: Bytes) -> Result<(), Error> {
         match self {
-            Target::Directory(directory) => directory.write(manifest::FILE, bytes).await,
+            Target::Directory(directory) => directory.write(MANIFEST, bytes).await,
             #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.replace_manifest(bytes).await,
         }

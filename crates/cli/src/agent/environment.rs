@@ -12,8 +12,7 @@ pub fn warn_of_misspelt() {
 }
 
 fn misspelt(given: impl Iterator<Item = String>) -> Vec<(String, String)> {
-    let known: Vec<String> =
-        names().chain(["log", "log-format", "config-file"]).map(variable).collect();
+    let known: Vec<String> = names().chain(["log", "log-format", "config-file"]).map(variable).collect();
     let plain = |name: &str| name.replace('_', "").to_uppercase();
     let meant = |name: &String| {
         let distance = |known: &&String| strsim::osa_distance(&plain(name), &plain(known));
@@ -33,8 +32,8 @@ mod tests {
     fn a_variable_close_to_a_setting_is_reported_and_unrelated_ones_are_not() {
         let given =
             ["SEEDLOG_DATADIR", "SEEDLOG_RPC_PROT", "SEEDLOG_DATA_DIR", "SEEDLOG_SERVICE_HOST", "SEEDLOG_PORT", "PATH"];
-        let told = misspelt(given.into_iter().map(String::from));
+        let said = misspelt(given.into_iter().map(String::from));
         let wanted = [("SEEDLOG_DATADIR", "SEEDLOG_DATA_DIR"), ("SEEDLOG_RPC_PROT", "SEEDLOG_RPC_PORT")];
-        assert_eq!(told, wanted.map(|(name, meant)| (name.to_owned(), meant.to_owned())));
+        assert_eq!(said, wanted.map(|(name, meant)| (name.to_owned(), meant.to_owned())));
     }
 }

@@ -16,7 +16,7 @@ mod value;
 
 use crate::doctor::node::{Node, Running};
 use crate::failure::Failure;
-use crate::logs::{Logs, tell};
+use crate::logs::{Logs, print_message};
 use crate::node::{self, IfNotReady};
 use crate::output::{self, Output};
 use crate::runtime;
@@ -32,7 +32,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// A single node leads within a second. The command logs a warning each time this time has passed without a leader.
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const WARN_EVERY: Duration = Duration::from_secs(30);
 
 impl From<BadSetting> for Failure {
     fn from(error: BadSetting) -> Failure {
@@ -67,7 +67,7 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Result<ExitCod
         _ => error.into(),
     });
     let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };
-    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(READY_WITHIN), say_ready)).await
+    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), say_ready)).await
 }
 
 /// The node's configuration. Waits for host names that do not resolve yet: at boot, the name service may be late.
@@ -78,7 +78,7 @@ async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
             Err(error @ BadSetting::NoAddress { .. }) => {
                 if clock::now() >= next_warning {
                     tracing::warn!("{error}; the node starts as soon as this name has an address");
-                    next_warning = clock::now() + READY_WITHIN;
+                    next_warning = clock::now() + WARN_EVERY;
                 }
                 clock::sleep(Duration::from_secs(1)).await;
             }
@@ -103,7 +103,7 @@ fn say_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) ->
     } else {
         let http = agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}"));
         let (rpc, dir) = (agent.rpc_addr(), data_dir.display());
-        tell("INFO", format_args!("ready: {node_name} serves gRPC and Kafka {rpc}{http}; data in {dir}"));
+        print_message("INFO", format_args!("ready: {node_name} serves gRPC and Kafka {rpc}{http}; data in {dir}"));
     }
     Ok(())
 }

@@ -158,7 +158,8 @@ mod tests {
         };
         let table = |of: &[Declared]| format!("|---|---|---|\n{}\n", of.iter().map(row).collect::<String>());
         let tables = ALL.chunk_by(|one, next| one.heading == next.heading).map(table);
-        let missing: String = tables.filter(|it| !include_str!("../../../../docs/configuration.md").contains(it)).collect();
+        let missing: String =
+            tables.filter(|it| !include_str!("../../../../docs/configuration.md").contains(it)).collect();
         assert!(missing.is_empty(), "docs/configuration.md lacks these rows:\n{missing}");
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first server at --addr that answers sends all topics, and stays in service meanwhile. The next backup
+The first node at --addr that answers sends all topics, and stays in service meanwhile. The next backup
 to the same target copies only new records. If a backup is interrupted, run the command again: it goes on where it
 stopped, and the target keeps the backup before.
 
@@ -65,7 +65,7 @@ pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
     let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
     let done = output::change(format, &as_json, &text)?;
     let unconfirmed =
-        || format!("{addr} finds no leader, so the backup may lack acknowledged records; ask another server");
+        || format!("{addr} finds no leader, so the backup may lack acknowledged records; ask another node");
     if is_confirmed { Ok(done) } else { Err(Failure::new(unconfirmed())) }
 }
 

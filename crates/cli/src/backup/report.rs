@@ -1,6 +1,6 @@
 //! Shows the topics of a log that no node serves: a backup, or the data of a stopped node.
 
-use crate::logs::tell;
+use crate::logs::print_message;
 use crate::table::table;
 use seedlog_backup::Offsets;
 use seedlog_log::{PartitionState, TopicInfo};
@@ -47,5 +47,5 @@ pub fn warn(what: &str, all: &[Offsets]) {
     if all.len() > NAMED_MAX {
         lines.push(format!("and {} more ranges of offsets", all.len() - NAMED_MAX));
     }
-    tell("WARN", lines.join("\n  "));
+    print_message("WARN", lines.join("\n  "));
 }

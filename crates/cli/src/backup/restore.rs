@@ -1,7 +1,7 @@
 use super::report;
 use crate::agent::machine_name;
 use crate::failure::Failure;
-use crate::logs::tell;
+use crate::logs::print_message;
 use crate::moment::{self, Moment};
 use crate::output::{self, Output};
 use clap::Args;
@@ -94,7 +94,7 @@ pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
         report::warn(&format!("the restored log lacks records that the cluster had at that time: {why}"), &lacking);
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
         let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";
-        tell("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
+        print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
     let as_json = json!({
         "data_dir": dir.display().to_string(),

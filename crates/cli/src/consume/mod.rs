@@ -32,7 +32,7 @@ and there is no order between partitions. --from applies to each partition, -n a
 (2026-11-24T10:00:00Z), in seconds since 1970 (@1764000000) or relative to now (-1h).
 
 Without --follow the command reads one partition after the other, up to its end at the start of the command. If a
-server stops, the command continues with another server at the next record.
+node stops, the command continues with another node at the next record.
 
 With --group the command shares the partitions with the other members of the group, and goes on where the group has
 stopped; --from applies only to partitions for which the group has no offset yet. It commits what it has written out,

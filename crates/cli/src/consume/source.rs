@@ -36,7 +36,7 @@ struct Part {
 }
 
 impl Source {
-    /// `cluster` addresses the topic `name`, and `addr` names its servers in errors.
+    /// `cluster` addresses the topic `name`, and `addr` names its nodes in errors.
     ///
     /// # Errors
     /// If the topic or the partition does not exist, or without `follow` if a partition ends before `from`.
@@ -103,7 +103,7 @@ impl Source {
     /// Waits for the next record. `None` is the end.
     ///
     /// # Errors
-    /// If no server answers in time, or if the next record or the topic was deleted.
+    /// If no node answers in time, or if the next record or the topic was deleted.
     pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
         let next = match &mut self.tails {
             Tails::InTurn(parts) => next_in_turn(parts).await,

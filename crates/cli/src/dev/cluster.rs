@@ -26,7 +26,7 @@ const STOP_MAX: Duration = Duration::from_secs(30);
 /// How often the first node is asked whether all are voters.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// How often the command looks whether another node leads.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The running nodes.
 struct Cluster<'a> {
@@ -97,7 +97,7 @@ impl Cluster<'_> {
         loop {
             let event = seedlog_runtime::select! {
                 event = self.events.recv() => event,
-                () = clock::sleep(LOOK_EVERY) => {
+                () = clock::sleep(POLL_EVERY) => {
                     if let Some(now) = self.leader().await.filter(|now| *now != leads) {
                         leads = now;
                         eprintln!("{} leads now", self.places[now].name);
@@ -211,7 +211,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// Stops all nodes at the same time, so that the leader hands over as rarely as possible.
+    /// Stops all nodes at the same time, so that the leader transfers the leadership as rarely as possible.
     async fn all_ended(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         self.children.iter().for_each(Child::terminate);
         let mut failed = Ok(());

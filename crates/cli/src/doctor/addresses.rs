@@ -1,6 +1,6 @@
 //! Does what a client of Kafka does: asks for the brokers at the given address, and connects to each of them.
 
-use super::cluster::Located;
+use super::found::Located;
 use crate::connect::{Found, own_of};
 use crate::host_port::HostPort;
 use crate::status::{self, Member};
@@ -29,7 +29,7 @@ enum Reached {
     Node(Option<Box<Server>>),
 }
 
-/// The findings, each with the address that it is about. `given` are the servers at `--addr`, at least one.
+/// The findings, each with the address that it is about. `given` are the nodes at `--addr`, at least one.
 pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> Vec<(String, Located)> {
     let first = &given[0];
     // A node that is not ready closes Kafka's connections, and has a finding of its own.

@@ -1,32 +1,15 @@
 //! Asks all nodes of a cluster what is wrong, and adds what only a client of all of them can see.
 
+use super::found::{Answer, Located};
 use super::{addresses, certificates, compare};
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Failure, USAGE};
 use crate::status::{self, Member};
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
-use seedlog_client::{ApiError, Certainty, Client, DiagnoseResponse, Error, Finding, Options};
+use seedlog_client::{ApiError, Certainty, Client, Error, Finding, Options};
 use seedlog_runtime::clock;
 use tonic::Code;
-
-/// A finding, and the node that it is about.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Located {
-    /// `None`: it is about the whole cluster or about this client.
-    pub node: Option<String>,
-    pub finding: Finding,
-}
-
-/// What a node said about itself.
-#[derive(Debug, Default)]
-pub struct Answer {
-    pub node: String,
-    pub said: DiagnoseResponse,
-    /// By how many milliseconds the node's clock is ahead of this machine's, and how wrong this number can be.
-    pub ahead_ms: i64,
-    pub error_ms: i64,
-}
 
 #[derive(Debug, Default)]
 pub struct Report {
@@ -60,7 +43,7 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
             return Ok(report);
         }
         Err(failure) => {
-            let advice = "start a node, or name another server with --addr; on the machine of a node that does not \
+            let advice = "start a node, or name another node with --addr; on the machine of a node that does not \
                           start, run `seedlog doctor --config-file FILE`";
             report.add(None, [finding("NO_ANSWER", Certainty::Certain, failure.to_string(), advice)]);
             return Ok(report);
@@ -108,7 +91,7 @@ impl Report {
     }
 }
 
-/// Asks a node at the address that it tells its clients. The first server may answer only at another one.
+/// Asks a node at the address that it tells its clients. The first node may answer only at another one.
 async fn ask(
     member: &Member,
     first: &Found,

@@ -1,6 +1,6 @@
 //! What only a comparison of the nodes shows: their clocks, versions, settings and clusters.
 
-use super::cluster::{Answer, Located};
+use super::found::{Answer, Located};
 use crate::status::Member;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding, Liveness, Role};
@@ -9,17 +9,6 @@ use std::time::Duration;
 
 /// Clocks that a program synchronises differ by milliseconds.
 const CLOCKS_APART_MS: i64 = 1000;
-/// Settings that should be the same on all nodes.
-const SAME: [&str; 8] = [
-    "advertise-client-addr",
-    "auto-create-topics",
-    "kafka-partitions",
-    "group-retention",
-    "heartbeat-ms",
-    "record-bytes-max",
-    "batch-bytes-max",
-    "dead-server-grace",
-];
 
 pub fn findings(members: &[Member], answers: &[Answer]) -> Vec<Located> {
     let of_all = settings(answers).into_iter().chain(versions(members)).chain(voters(members));
@@ -69,7 +58,7 @@ fn settings(answers: &[Answer]) -> Vec<Finding> {
         let advice = "set the same value on all nodes";
         (values.len() > 1).then(|| finding("SETTINGS_DIFFER", Certainty::Likely, what, advice))
     };
-    SAME.iter().filter_map(differing).collect()
+    crate::agent::ALL.iter().filter(|it| it.is_same).filter_map(|it| differing(&&*it.name)).collect()
 }
 
 fn versions(members: &[Member]) -> Option<Finding> {
@@ -116,7 +105,7 @@ mod tests {
         Answer { node: node.to_owned(), said, ahead_ms, error_ms: 10 }
     }
 
-    fn told(found: impl IntoIterator<Item = Located>) -> Vec<String> {
+    fn said(found: impl IntoIterator<Item = Located>) -> Vec<String> {
         let line = |found: Located| format!("{}: {}", found.node.unwrap_or_default(), found.finding.what);
         found.into_iter().map(line).collect()
     }
@@ -125,7 +114,7 @@ mod tests {
     fn the_clock_that_differs_from_most_is_named() {
         let clocks = |ahead: [i64; 3]| {
             let answers = [("a", ahead[0]), ("b", ahead[1]), ("c", ahead[2])];
-            told(clocks(&answers.map(|(node, ahead)| answer(node, ahead, "150"))))
+            said(clocks(&answers.map(|(node, ahead)| answer(node, ahead, "150"))))
         };
         assert_eq!(clocks([0, 500, 1000]), Vec::<String>::new());
         // This client's clock does not matter.
@@ -149,7 +138,7 @@ mod tests {
         assert!(voters(&members).is_some());
         members[0].listed.cluster_id = "c1".to_owned();
         members[4].listed.cluster_id = "c2".to_owned();
-        let found = told(members.iter().filter_map(|member| foreign(member, &members)));
+        let found = said(members.iter().filter_map(|member| foreign(member, &members)));
         assert_eq!(found, ["node-5 (5): the node belongs to the cluster c2, and gossips with the nodes of c1"]);
     }
 }

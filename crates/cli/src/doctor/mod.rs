@@ -5,6 +5,7 @@ mod certificates;
 pub mod cluster;
 mod compare;
 mod configuration;
+pub mod found;
 mod machine;
 pub mod node;
 mod space;
@@ -15,13 +16,14 @@ use crate::failure::{FINDINGS, Failure};
 use crate::output::{self, Output};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args};
-use cluster::{Located, Report};
+use cluster::Report;
+use found::Located;
 use seedlog_client::Finding;
 use serde_json::{Value, json};
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
-The command asks the server at --addr for the nodes of its cluster, and each node what is wrong with itself,
+The command asks the node at --addr for the nodes of its cluster, and each node what is wrong with itself,
 its files and its machine. Then it compares the nodes, and tries the addresses that they tell Kafka's clients:
 run it where a client fails, with the address of this client. For each finding it prints how sure it is
 (certain, likely, possible), what is wrong, and what to do.

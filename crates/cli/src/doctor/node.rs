@@ -9,7 +9,7 @@ use crate::size::Size;
 use seedlog_agent::{Config, Program, finding};
 use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::file_bytes_max;
-use seedlog_runtime::followed_files;
+use seedlog_runtime::watched_files;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ impl Program for Running {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let rejected = followed_files::rejected().into_iter().map(|why| {
+        let rejected = watched_files::rejected().into_iter().map(|why| {
             let what = format!("the node rejects a changed file, and uses its earlier content: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
         });

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 
 /// Kubernetes itself limits an object to 1.5 MiB. A request has the StatefulSet and its services.
 const BODY_BYTES_MAX: usize = 8 << 20;
-const READ_WITHIN: Duration = Duration::from_secs(5);
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -63,9 +63,9 @@ type Handler = fn(&Value) -> Result<Value, services::BadRequest>;
 async fn serve(request: Request, hook: Handler) -> Response {
     static TURN: Mutex<()> = Mutex::const_new(());
     let read = async { (TURN.lock().await, Bytes::from_request(request, &()).await) };
-    match clock::timeout(READ_WITHIN, read).await {
+    match clock::timeout(READ_TIME_MAX, read).await {
         Ok((_turn, body)) => body.map(|body| answer(&body, hook)).into_response(),
-        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_WITHIN:?}\n")).into_response(),
+        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_TIME_MAX:?}\n")).into_response(),
     }
 }
 

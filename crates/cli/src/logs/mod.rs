@@ -12,7 +12,7 @@ use clap::ValueEnum;
 use recent::{Recent, Tee};
 use std::io::IsTerminal as _;
 use std::sync::Arc;
-pub use stderr::tell;
+pub use stderr::print_message;
 use tracing::Subscriber;
 use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -55,8 +55,8 @@ impl Logs {
         let lines = lines(is_json, is_terminal, recent.clone());
         tracing_subscriber::registry().with(filter).with(lines).init();
         if is_json {
-            stderr::tell_in_json();
-            std::panic::set_hook(Box::new(|panic| tell("ERROR", panic)));
+            stderr::print_in_json();
+            std::panic::set_hook(Box::new(|panic| print_message("ERROR", panic)));
         }
         Ok(Logs { filter: handle, recent })
     }

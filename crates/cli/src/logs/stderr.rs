@@ -15,13 +15,13 @@ const PIPE_TAKES: usize = 4096;
 static DROPPED: AtomicU64 = AtomicU64::new(0);
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 
-/// From now on, [`tell`] writes JSON.
-pub fn tell_in_json() {
+/// From now on, [`print_message`] writes JSON.
+pub fn print_in_json() {
     IS_JSON.store(true, Ordering::Relaxed);
 }
 
 /// Tells the user something that no filter may hide. It is text, or an object with the fields of a log line.
-pub fn tell(level: &str, what: impl std::fmt::Display) {
+pub fn print_message(level: &str, what: impl std::fmt::Display) {
     // If stderr is closed, there is nobody to tell.
     let _ = write(line(level, what).as_bytes());
 }

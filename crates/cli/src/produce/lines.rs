@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-/// A line is kept in memory until its end. No server accepts a longer record.
+/// A line is kept in memory until its end. No node accepts a longer record.
 pub const LINE_BYTES_MAX: usize = 8 << 20;
 
 /// A line is too long for a record.
@@ -112,7 +112,7 @@ mod tests {
     fn a_line_that_is_too_long_is_refused_by_number_after_the_lines_before_it() {
         let mut lines = Lines::default();
         lines.push(Bytes::from("one\n"));
-        let (complete, too_long) = lines.push(Bytes::from("two\n".to_owned() + &"x".repeat(LINE_BYTES_MAX + 1)));
+        let (complete, too_long) = lines.push(Bytes::from("two\n".to_owned() + &*"x".repeat(LINE_BYTES_MAX + 1)));
         assert_eq!(complete, ["two"]);
         assert_eq!(too_long, Some(TooLong { number: 3, max: LINE_BYTES_MAX }));
         lines.skip();

@@ -43,7 +43,7 @@ Each line is a record, without its newline. The last line needs no newline. An e
 At the end the command prints the offsets of the acknowledged records, such as 0..3 for three records.
 Acknowledged records are synced to the disks of a majority of the voters.
 
-If a server fails, the command sends the unanswered lines again, to the new leader. Each line is appended
+If a node fails, the command sends the unanswered lines again, to the new leader. Each line is appended
 once.
 
 A record with a key goes to the partition of this key. Records without a key go to one partition after the other, a
@@ -194,7 +194,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         },
         Some(why) => {
             let why = match why {
-                // The server counts the key and the headers, too.
+                // The node counts the key and the headers, too.
                 Why::Answer(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => Why::TooLarge { max },
                 why => why,
             };
@@ -282,7 +282,7 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
     if args.partition.is_some() || args.expect_offset.is_some() {
         cluster = cluster.partition(crate::topic::partition(&topic, args.partition)?.0);
     }
-    // When a server refuses a line, other partitions may have later lines already.
+    // When a node refuses a line, other partitions may have later lines already.
     let has_several_partitions = topic.partitions.len() > 1;
     let checks_size = has_several_partitions || args.resume || args.continue_on_error;
     let record_bytes_max = checks_size.then_some(described.record_bytes_max as usize);

@@ -103,7 +103,7 @@ fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<S
     Option::deserialize(field).map(Some)
 }
 
-/// The fields that only a server sets are accepted and ignored, so that `produce` takes the output of `consume`.
+/// The fields that only a node sets are accepted and ignored, so that `produce` takes the output of `consume`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Given {

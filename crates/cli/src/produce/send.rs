@@ -4,21 +4,13 @@ use super::input::Input;
 use super::lines::{LINE_BYTES_MAX, Lines, TooLong};
 use super::record::Template;
 use super::resume::Progress;
-use super::summary::Why;
+use super::summary::{Place, Why};
 use bytes::{Bytes, BytesMut};
 use seedlog_api::record_bytes;
 use seedlog_client::{ApiError, Delivered, Delivery, Error, Producer, Record};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
-
-/// Where a record was in the input.
-#[derive(Debug, Clone, Copy)]
-pub struct Place {
-    pub line: u64,
-    /// With the newline.
-    pub bytes: u64,
-}
 
 /// A record that was sent, or that the log had already.
 pub struct Sent {
@@ -78,7 +70,7 @@ pub struct Sender {
     pub messages: Vec<Bytes>,
     /// The whole input is one record.
     pub whole: bool,
-    /// The largest record that the log takes. `None` leaves the check to the server.
+    /// The largest record that the log takes. `None` leaves the check to the node.
     pub record_bytes_max: Option<usize>,
     /// Skips lines that cannot be records.
     pub skips: bool,

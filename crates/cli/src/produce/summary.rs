@@ -1,7 +1,6 @@
 //! What became of the records of a `seedlog produce`: counted, and told to the user.
 
 use super::lines::TooLong;
-use super::send::Place;
 use crate::failure::{FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
 use crate::output::{self, Output};
 use indicatif::ProgressBar;
@@ -103,6 +102,14 @@ impl Summary {
         let text = format!("{} acknowledged{partitions}{offsets}{repeated}\n", output::counted(self.acked, "record"));
         output::change(format, self, &text).map(drop)
     }
+}
+
+/// Where a record was in the input.
+#[derive(Debug, Clone, Copy)]
+pub struct Place {
+    pub line: u64,
+    /// With the newline.
+    pub bytes: u64,
 }
 
 /// Why the command stopped before the whole input was in the log.

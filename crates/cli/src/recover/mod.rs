@@ -3,7 +3,7 @@
 mod survivor;
 
 use crate::failure::Failure;
-use crate::logs::tell;
+use crate::logs::print_message;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
@@ -62,7 +62,7 @@ fn recover(args: &Recover, format: Output) -> Result<ExitCode, Failure> {
         return Err(refused(&to, "it already has the data of a node: choose another directory".to_owned()));
     }
     let survivor = Survivor::read(&disk, &from)?;
-    tell("WARN", &survivor);
+    print_message("WARN", &survivor);
     if !args.yes {
         confirm()?;
     }

@@ -21,13 +21,13 @@ pub struct Opened {
     /// Its calls fail if the topic is deleted, so a user's yes never applies to a later topic with the same name.
     pub client: Client,
     pub topic: Topic,
-    /// The rest of the server's answer.
+    /// The rest of the node's answer.
     pub described: DescribeTopicResponse,
 }
 
 impl Named {
     /// # Errors
-    /// If no server answers, or the topic does not exist.
+    /// If no node answers, or the topic does not exist.
     pub async fn open(&self) -> Result<Opened, Failure> {
         let Found { addr, client, .. } = connect::server(&self.connection).await?;
         let client = client.topic(&self.name);

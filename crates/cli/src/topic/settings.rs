@@ -110,7 +110,7 @@ struct Settings {
 
 impl Settings {
     fn change(&self) -> Result<TopicChange, Failure> {
-        // The server takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
+        // The node takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
         if self.max_age == Some(Limit(Some(Age(0)))) || self.max_bytes == Some(Limit(Some(Size(0)))) {
             return Err(Failure::usage(
                 "a limit of 0 would keep no records: use `seedlog topic trim` to delete all, or `none` to keep all",

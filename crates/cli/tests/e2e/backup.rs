@@ -60,7 +60,7 @@ fn start(data_dir: &str) -> Node {
     Node::agent(&["--data-dir", data_dir], &[])
 }
 
-/// The first offset and the next one; `None` while the server has no leader.
+/// The first offset and the next one; `None` while the node has no leader.
 fn offsets_now(rpc: &str) -> Option<(u64, u64)> {
     let described = run(&["topic", "describe", "default", "--addr", rpc, "--output", "json"], b"").stdout;
     let described: Value = serde_json::from_slice(&described).ok()?;
@@ -308,9 +308,9 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     assert!(!Path::new(&scratch.path("never")).exists());
 }
 
-/// The variables AWS_.. name a server with the empty bucket `backups`.
+/// The variables AWS_.. name a node with the empty bucket `backups`.
 #[test]
-#[ignore = "needs a server for buckets: ci/steps/bucket runs it"]
+#[ignore = "needs a node for buckets: ci/steps/bucket runs it"]
 fn a_bucket_is_a_target_as_a_directory_is() {
     let (node, other, scratch) = (Node::start_with(&[]), Node::start_with(&[]), Scratch::new());
     let target = "s3://backups/a/folder";

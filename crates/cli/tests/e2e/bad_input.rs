@@ -154,7 +154,7 @@ fn a_port_that_speaks_something_else_is_said_to() {
         let stderr = failed(command, &node.http);
         assert!(stderr.contains(&format!("this port is for HTTP/JSON, gRPC is at {}", node.rpc)), "{stderr}");
     }
-    // A server that is not a seedlog node.
+    // A node that is not a seedlog node.
     let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = other.local_addr().unwrap().to_string();
     std::thread::spawn(move || {

@@ -109,7 +109,7 @@ async fn with_tls_a_client_of_kafka_learns_the_addresses_of_its_side() {
     let flags = ["--bootstrap", "--node-name=a", "--advertise-client-addr={name}.log.example.org:443"];
     let node = Node::agent(&[&files.each_ref().map(String::as_str)[..], &flags].concat(), &[]);
     let outer = "a.log.example.org:443";
-    // TLS names no host to a server that was called by its IP address.
+    // TLS names no host to a node that was called by its IP address.
     for (called, told) in [("inner:1", node.rpc.as_str()), (outer, outer), (&node.rpc, outer)] {
         assert_eq!(metadata(&certs.dialer("root-client").for_name(called), &node.rpc).await.1, [told], "{called}");
     }

@@ -203,7 +203,7 @@ fn three_nodes_are_one_log_and_writes_go_on_when_the_leader_is_killed() {
     assert_eq!(states.iter().filter(|is_unreachable| **is_unreachable).count(), 1, "{status}");
     assert!(status.lines().any(|row| row.contains(&leader) && row.contains("unreachable")), "{status}");
 
-    // Hand over between the two remaining nodes: by name, and through the follower.
+    // Transfer the leadership between the two remaining nodes: by name, and through the follower.
     let now = cluster.number(&successors[0]);
     let next = if now == one { other } else { one };
     let name = cluster.text(next, "name").to_owned();
@@ -248,7 +248,7 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
     within(SOON, || (cluster.servers(one).len() == 2 && cluster.leaders(one).len() == 1).then_some(()));
     let again = run(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
     assert_eq!(again.status.code(), Some(1));
-    assert!(text(&again.stderr).contains("no server has the id or the name"), "{}", text(&again.stderr));
+    assert!(text(&again.stderr).contains("no node has the id or the name"), "{}", text(&again.stderr));
 
     // The removed node still runs as a non-member, and then replaces another node.
     let (gone_name, one_name, other_name) =
@@ -259,10 +259,10 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
     let removed = member(gone_name);
     assert_eq!((&removed["role"], &removed["gossip"]["liveness"]), (&json!("non-member"), &json!("alive")));
     for (args, wanted) in [
-        ([gone_name, one_name], "there is no server"),
+        ([gone_name, one_name], "there is no node"),
         ([one_name, other_name], "is already a voter"),
-        (["node-9", gone_name], "no server has the id or the name \"node-9\""),
-        ([one_name, "00000000000000ff"], "there is no server 00000000000000ff in this cluster"),
+        (["node-9", gone_name], "no node has the id or the name \"node-9\""),
+        ([one_name, "00000000000000ff"], "there is no node 00000000000000ff in this cluster"),
     ] {
         let refused = run(&[&["cluster", "replace"], &args[..], &addr[..]].concat(), b"");
         assert_eq!(refused.status.code(), Some(1), "{args:?}");

@@ -53,7 +53,7 @@ fn consume_with_follow_prints_new_records_and_ends_quietly_with_its_reader() {
         .spawn()
         .unwrap();
     let mut output = BufReader::new(follower.stdout.take().unwrap());
-    // The server decides what `latest` is when the request arrives, so append records until one is printed.
+    // The node decides what `latest` is when the request arrives, so append records until one is printed.
     let arrived = std::thread::spawn(move || {
         let mut line = String::new();
         output.read_line(&mut line).unwrap();
@@ -271,7 +271,7 @@ fn a_producer_without_input_notices_at_once_that_its_node_is_gone() {
     let (idle, input) = producer(&node);
     assert_eq!(node.terminate(), Some(0), "{}", node.stderr());
     let stderr = ends(idle, input, 1);
-    assert!(stderr.contains("this server is shutting down"), "{stderr}");
+    assert!(stderr.contains("this node is shutting down"), "{stderr}");
 }
 
 #[test]

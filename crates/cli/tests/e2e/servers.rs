@@ -30,9 +30,9 @@ fn the_only_server_stays_a_member_and_leads() {
     for (args, wanted) in [
         (&["cluster", "remove", &id][..], "is the only voter"),
         (&["cluster", "transfer-leader"], "is the only voter"),
-        (&["cluster", "remove", unknown_id], "there is no server 00000000000000ff in this cluster"),
-        (&["cluster", "transfer-leader", unknown_id], "there is no server 00000000000000ff in this cluster"),
-        (&["cluster", "remove", "node-7"], "no server has the id or the name \"node-7\"; the servers are "),
+        (&["cluster", "remove", unknown_id], "there is no node 00000000000000ff in this cluster"),
+        (&["cluster", "transfer-leader", unknown_id], "there is no node 00000000000000ff in this cluster"),
+        (&["cluster", "remove", "node-7"], "no node has the id or the name \"node-7\"; the nodes are "),
     ] {
         let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"");
         assert_eq!(refused.status.code(), Some(1), "{args:?}");
@@ -40,7 +40,7 @@ fn the_only_server_stays_a_member_and_leads() {
         assert!(refused.stdout.is_empty());
     }
     assert_eq!(run(&["cluster", "remove", "--addr", &node.rpc], b"").status.code(), Some(2));
-    // The server already leads, so the command succeeds.
+    // The node already leads, so the command succeeds.
     assert_eq!(json_of(&node, &["cluster", "transfer-leader", &id])["id"], json!(id));
     must(&["produce", "--addr", &node.rpc], b"a\n");
 }

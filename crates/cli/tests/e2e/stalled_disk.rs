@@ -44,7 +44,7 @@ fn readyz(node: &Node) -> (u16, String) {
 }
 
 #[test]
-fn a_leader_whose_disk_stalls_takes_little_memory_says_so_and_hands_over_until_the_disk_is_back() {
+fn a_leader_whose_disk_stalls_takes_little_memory_says_so_and_transfers_the_leadership_until_the_disk_is_back() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
     let stalled = cluster.leader(&cluster.nodes[0]).unwrap();
@@ -94,7 +94,7 @@ int statvfs(const char *path, void *found) {
 "#;
 
 #[test]
-fn an_idle_leader_whose_file_system_hangs_hands_over_and_can_be_stopped() {
+fn an_idle_leader_whose_file_system_hangs_transfers_the_leadership_and_can_be_stopped() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Preloaded::start(dir.path(), &[STALLED_DISK, HANGING_STATVFS].concat(), &[]);
     let stalled = cluster.leader(&cluster.nodes[0]).unwrap();

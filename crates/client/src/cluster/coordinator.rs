@@ -1,4 +1,4 @@
-//! Sends the requests of a group's member in Kafka's protocol. Every server passes them to the leader.
+//! Sends the requests of a group's member in Kafka's protocol. Every node passes them to the leader.
 
 use super::Cluster;
 use super::tries::Tries;
@@ -11,7 +11,7 @@ use tonic::Code;
 
 pub(crate) struct Coordinator {
     cluster: Cluster,
-    /// How long one server may take. Then the request goes to another one, early enough to keep the session.
+    /// How long one node may take. Then the request goes to another one, early enough to keep the session.
     try_max: Duration,
     connected: Option<(String, Connection)>,
 }
@@ -49,7 +49,7 @@ impl Coordinator {
                             reason => ApiError::NotReady { what: reason.to_owned() },
                         }),
                         Ok(Err(_)) => Error::ConnectionBroken,
-                        // The next connection shows whether the server still runs.
+                        // The next connection shows whether the node still runs.
                         Err(_) if waits => {
                             tries = Tries::new(call_timeout);
                             self.cluster.resolver.ask_again();

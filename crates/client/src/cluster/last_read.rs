@@ -9,7 +9,7 @@ use seedlog_api::v1::Record;
 use seedlog_runtime::clock;
 use std::time::Duration;
 
-/// A server waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
+/// A node waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
 const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 /// Identifies the last record that a tail has read, or the one before its start.
@@ -25,7 +25,7 @@ impl LastRead {
         LastRead { offset: record.offset, term: record.term, append_time_ms: record.append_time_ms }
     }
 
-    /// The record before a tail's first one. `None` if there is none, or if the server does not give it now.
+    /// The record before a tail's first one. `None` if there is none, or if the node does not give it now.
     pub async fn before(start: Start, client: &Client) -> Option<LastRead> {
         let read = clock::timeout(BEFORE_WAITS_MAX, client.consume(start.offset()?.checked_sub(1)?)).await;
         Some(LastRead::of(&read.ok()?.ok()?))
@@ -34,7 +34,7 @@ impl LastRead {
     /// Reads the record again. A trimmed record cannot be compared, and passes.
     ///
     /// # Errors
-    /// [`Error::OtherHistory`] if the server has another record there, or if the partition ends earlier.
+    /// [`Error::OtherHistory`] if the node has another record there, or if the partition ends earlier.
     pub async fn check(self, client: &Client) -> Result<(), Error> {
         let is_same = match client.consume(self.offset).await {
             Ok(record) => LastRead::of(&record) == self,

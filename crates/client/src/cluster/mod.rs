@@ -1,4 +1,4 @@
-//! A client of a whole cluster. It finds the servers, writes to the leader and reads from the followers, and repeats
+//! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and repeats
 //! failed calls where this cannot write records twice.
 
 mod coordinator;
@@ -24,9 +24,10 @@ pub use tail::ClusterTail;
 pub use topic_tail::{TailError, TopicTail};
 pub(crate) use tries::{PAUSE_LEAST, next_pause};
 
-use crate::client::{Client, Fetch, Produced, Start};
+use crate::client::{Client, Fetch, Start};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
+use crate::produced::Produced;
 use crate::target::Target;
 use resolver::{Picked, Resolver};
 use seedlog_api::v1::{GetServersResponse, Record};
@@ -39,12 +40,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tries::Tries;
 
-/// [`Cluster::produce`] keeps the producers of so many topics. Each has a stream, and a server limits their number.
+/// [`Cluster::produce`] keeps the producers of so many topics. Each has a stream, and a node limits their number.
 const PRODUCERS_MAX: usize = 512;
 
 /// A client of a cluster. Clones share the connections.
 ///
-/// Every server accepts every call. The choice of the server only affects the speed.
+/// Every node accepts every call. The choice of the node only affects the speed.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     resolver: Arc<Resolver>,
@@ -57,8 +58,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a client of the cluster of the servers at `seeds`. A seed is `host:port`; the host name may have several
-    /// addresses. One server that answers is enough to find the others. Call this function inside an async runtime,
+    /// Creates a client of the cluster of the nodes at `seeds`. A seed is `host:port`; the host name may have several
+    /// addresses. One node that answers is enough to find the others. Call this function inside an async runtime,
     /// because it spawns a task.
     ///
     /// # Errors
@@ -77,7 +78,7 @@ impl Cluster {
         Ok(Cluster { resolver, options, trace: None, target: Target::default(), producers: Arc::default() })
     }
 
-    /// The same cluster, whose calls belong to a span of the application: the servers add their steps to its trace. For
+    /// The same cluster, whose calls belong to a span of the application: the nodes add their steps to its trace. For
     /// tails and producers see [`Client::in_span`].
     pub fn in_span(&self, span: Option<Context>) -> Cluster {
         Cluster { trace: span, ..self.clone() }
@@ -94,7 +95,7 @@ impl Cluster {
     }
 
     /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
-    /// with this id is deleted, also if a new topic has its name. A server then reads without a question to the leader.
+    /// with this id is deleted, also if a new topic has its name. A node then reads without a question to the leader.
     pub fn topic_id(&self, id: u32) -> Cluster {
         Cluster { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
     }
@@ -102,7 +103,7 @@ impl Cluster {
     /// Waits until the client knows the leader.
     ///
     /// # Errors
-    /// If no server has named a leader within `timeout`.
+    /// If no node has named a leader within `timeout`.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
         self.resolver.resolved(clock::now() + timeout).await
     }
@@ -206,7 +207,7 @@ impl Cluster {
     /// The offset that the next record will get.
     ///
     /// # Errors
-    /// If no server answers.
+    /// If no node answers.
     pub async fn next_offset(&self) -> Result<u64, Error> {
         Ok(self.offsets().await?.end)
     }
@@ -214,7 +215,7 @@ impl Cluster {
     /// The offsets of the records that the partition has now, as the leader knows them.
     ///
     /// # Errors
-    /// If no server answers.
+    /// If no node answers.
     pub async fn offsets(&self) -> Result<Range<u64>, Error> {
         // No partition is this long, so the answer is an error with the valid offsets.
         match self.consume(u64::MAX).await {
@@ -223,7 +224,7 @@ impl Cluster {
         }
     }
 
-    /// Reads one partition from `start` on, and then its new records. Goes on if a server fails: see [`ClusterTail`].
+    /// Reads one partition from `start` on, and then its new records. Goes on if a node fails: see [`ClusterTail`].
     pub fn tail(&self, start: Start) -> ClusterTail {
         ClusterTail::new(self.clone(), start)
     }
@@ -238,10 +239,10 @@ impl Cluster {
         Producer::start(self.resolver.clone(), self.target.clone(), self.trace.clone(), options)
     }
 
-    /// The servers of the cluster, and the non-members that the asked server knows by gossip.
+    /// The nodes of the cluster, and the non-members that the asked server knows by gossip.
     ///
     /// # Errors
-    /// If no server answers.
+    /// If no node answers.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
         self.read(|client| async move { client.members().await }, Duration::ZERO).await
     }
@@ -258,7 +259,7 @@ impl Cluster {
         client.in_span(self.trace.clone()).with_target(self.target.clone())
     }
 
-    /// Makes one try at a server for reads.
+    /// Makes one try at a node for reads.
     pub(crate) async fn read_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -267,7 +268,7 @@ impl Cluster {
         self.resolver.noted(&address, call(self.bound(client)).await)
     }
 
-    /// Makes one try at a server for writes.
+    /// Makes one try at a node for writes.
     pub(crate) async fn write_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -288,7 +289,7 @@ impl Cluster {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        // A server's reason tells the caller more than the silence of the next server.
+        // A node's reason tells the caller more than the silence of the next node.
         let mut not_ready = None;
         let timeout = self.options.call_timeout;
         let mut tries = Tries::new(if timeout.is_zero() { timeout } else { timeout + wait });

@@ -15,15 +15,15 @@ pub struct ClusterOptions {
     pub dialer: Dialer,
     /// How long a call may take with all its tries. Zero: the call tries each address once.
     pub call_timeout: Duration,
-    /// How long a server may take to answer, before the client tries another server. This should be longer than a
-    /// server waits for a leader (5 s by default): the server then answers that nothing was written.
+    /// How long a node may take to answer, before the client tries another node. This should be longer than a
+    /// node waits for a leader (5 s by default): the node then answers that nothing was written.
     pub try_max: Duration,
-    /// How often the client asks the servers for the members and the leader. After a failure it asks at once. A
+    /// How often the client asks the nodes for the members and the leader. After a failure it asks at once. A
     /// producer asks as often whether its topic has more partitions.
     pub refresh_every: Duration,
     /// As [`Options::tail_records_max`](crate::Options::tail_records_max).
     pub tail_records_max: u32,
-    /// After this long without a record, a [`ClusterTail`](super::ClusterTail) asks another server whether there are
+    /// After this long without a record, a [`ClusterTail`](super::ClusterTail) asks another node whether there are
     /// new records.
     pub idle_timeout: Duration,
 }

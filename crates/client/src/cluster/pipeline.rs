@@ -9,9 +9,9 @@ pub use batch::Delivered;
 pub(super) use batch::{Caller, Entry, Settled};
 
 use super::options::{BATCH_RECORDS_MAX, ProducerOptions, REQUESTS_MAX};
-use crate::client::Produced;
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
+use crate::produced::Produced;
 use batch::Results;
 use queue::Queue;
 use seedlog_api::ApiError;
@@ -56,7 +56,7 @@ pub(super) struct Pipeline {
     due: Instant,
     /// Why the producer accepts no more records.
     ended: Option<Error>,
-    /// What a server said since the last acknowledgement about the missing majority.
+    /// What a node said since the last acknowledgement about the missing majority.
     not_ready: Option<Error>,
 }
 
@@ -234,10 +234,10 @@ impl Pipeline {
 
     /// The stream has ended with `error`, or did not open. Fails all records if no further try can succeed. Without
     /// `continue_on_error`, also ends the producer, and does so when there is no time for another try.
-    /// `once_more`: try again even if the time is over, because one server was not tried yet.
+    /// `once_more`: try again even if the time is over, because one node was not tried yet.
     pub fn broken(&mut self, error: &Error, now: Instant, once_more: bool) {
         self.recover();
-        let error = &self.most_telling(error);
+        let error = &self.most_informative(error);
         let due = if self.is_empty() { now + self.options.delivery_timeout } else { self.due };
         let is_late = now >= due && !once_more;
         match (self.options.continue_on_error, error.is_passing()) {
@@ -248,9 +248,9 @@ impl Pipeline {
         }
     }
 
-    /// The error to report after `error`. A server that names the missing voters says more than a connection that
+    /// The error to report after `error`. A node that names the missing voters says more than a connection that
     /// failed afterwards.
-    pub fn most_telling(&mut self, error: &Error) -> Error {
+    pub fn most_informative(&mut self, error: &Error) -> Error {
         match error {
             Error::Server(ApiError::NotReady { .. }) => self.not_ready.insert(error.clone()).clone(),
             Error::Server(_) => error.clone(),

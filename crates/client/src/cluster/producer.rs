@@ -27,7 +27,7 @@ const REQUEST_BYTES: usize = 2048;
 /// Appends records to a topic: each record once, many at a time, and in order within each partition.
 ///
 /// The key of a record chooses its partition, unless the caller names one. Records without a key fill a batch for one
-/// partition, and then one for the next. The first record creates the topic, if the server permits this. The producer
+/// partition, and then one for the next. The first record creates the topic, if the node permits this. The producer
 /// ends when that topic is deleted.
 ///
 /// Records that arrive while other batches are in flight are sent together as the next batch. A record never waits for

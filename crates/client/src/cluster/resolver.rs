@@ -1,11 +1,12 @@
-//! Finds the servers of the cluster and the leader. It asks all known servers at a regular interval, and at once when a
+//! Finds the nodes of the cluster and the leader. It asks all known nodes at a regular interval, and at once when a
 //! call fails or an answer names another leader.
 
 use super::health::Health;
 use super::options::{ClusterOptions, REQUESTS_MAX};
 use super::view::View;
-use crate::client::{Client, Options};
+use crate::client::Client;
 use crate::error::Error;
+use crate::options::Options;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_runtime::clock::Instant;
@@ -16,21 +17,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How long a server may take to answer with the members, and a name server with the addresses.
+/// How long a node may take to answer with the members, and a name server with the addresses.
 const ASK_MAX: Duration = Duration::from_secs(1);
 /// The shortest pause between two rounds. Many failures at the same time lead to one round.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// The pause while no server knows a leader.
+/// The pause while no node knows a leader.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
-/// A server for the next call.
+/// A node for the next call.
 #[derive(Debug, Clone)]
 pub(crate) struct Picked {
     pub address: String,
     pub client: Client,
 }
 
-/// A background task asks the servers until this value is dropped.
+/// A background task asks the nodes until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Resolver {
     shared: Arc<Shared>,
@@ -77,26 +78,26 @@ impl Known {
     ///
     /// # Errors
     /// If another cluster has answered.
-    fn admit(&mut self, address: &str, told: &View) -> Result<(), String> {
+    fn admit(&mut self, address: &str, reported: &View) -> Result<(), String> {
         // Some test servers do not set the id.
-        if told.cluster_id.is_empty() {
+        if reported.cluster_id.is_empty() {
             return Ok(());
         }
-        if *self.cluster_id.get_or_insert_with(|| told.cluster_id.clone()) == told.cluster_id {
+        if *self.cluster_id.get_or_insert_with(|| reported.cluster_id.clone()) == reported.cluster_id {
             self.foreign.remove(address);
             return Ok(());
         }
-        self.foreign.insert(address.to_owned(), told.cluster_id.clone());
+        self.foreign.insert(address.to_owned(), reported.cluster_id.clone());
         Err(self.no_server())
     }
 
-    /// Why there is no server to ask.
+    /// Why there is no node to ask.
     fn no_server(&self) -> String {
         let ours = self.cluster_id.as_deref().unwrap_or_default();
         let foreign: Vec<String> =
             self.foreign.iter().map(|(address, of)| format!("{address} belongs to {of}")).collect();
         if foreign.is_empty() {
-            return "no server has a valid address".to_owned();
+            return "no node has a valid address".to_owned();
         }
         format!("another cluster answers: {}; the expected cluster is {ours}", foreign.join(", "))
     }
@@ -124,13 +125,13 @@ impl Resolver {
         Ok(Resolver { shared, asking })
     }
 
-    /// The server for a produce: the leader, or if it does not answer another server, which forwards the records.
+    /// The node for a produce: the leader, or if it does not answer another node, which forwards the records.
     pub async fn for_produce(&self, deadline: Instant) -> Result<Picked, Error> {
         self.resolved(deadline).await?;
         self.pick(|view, _| view.addresses().cloned().collect())
     }
 
-    /// The server for a read: the followers in turn, or the leader if no follower answers.
+    /// The node for a read: the followers in turn, or the leader if no follower answers.
     pub async fn for_consume(&self, deadline: Instant) -> Result<Picked, Error> {
         self.resolved(deadline).await?;
         self.pick(|view, turn| {
@@ -170,23 +171,23 @@ impl Resolver {
         addresses.into_iter().collect::<BTreeSet<_>>().len()
     }
 
-    /// The server at this address has answered.
+    /// The node at this address has answered.
     pub fn answered(&self, address: &str) {
         self.shared.known().health.answered(address);
     }
 
-    /// The server at this address has failed: avoid it for a while, and then use a new connection.
+    /// The node at this address has failed: avoid it for a while, and then use a new connection.
     pub fn failed(&self, address: &str) {
         self.shared.failed(address);
         self.ask_again();
     }
 
-    /// Another server may lead now.
+    /// Another node may lead now.
     pub fn ask_again(&self) {
         self.shared.ask.notify_one();
     }
 
-    /// Notes whether the server at this address has failed, and returns its result.
+    /// Notes whether the node at this address has failed, and returns its result.
     pub fn noted<T>(&self, address: &str, result: Result<T, Error>) -> Result<T, Error> {
         match &result {
             Err(error) if error.is_passing() => self.failed(address),
@@ -203,7 +204,7 @@ impl Resolver {
             Ok(_) => Ok(()),
             Err(_) => {
                 let why = self.shared.known().trouble.clone();
-                Err(Error::NoServer { why: why.unwrap_or_else(|| "no server that answers knows a leader".to_owned()) })
+                Err(Error::NoServer { why: why.unwrap_or_else(|| "no node that answers knows a leader".to_owned()) })
             }
         }
     }
@@ -253,7 +254,7 @@ impl Shared {
         Ok(client)
     }
 
-    /// Asks all servers. A leader that was cut off still claims to lead; only the higher term of the others corrects
+    /// Asks all nodes. A leader that was cut off still claims to lead; only the higher term of the others corrects
     /// it.
     async fn ask_all(&self) {
         let resolved = self.resolve().await;
@@ -271,21 +272,21 @@ impl Shared {
                 Ok(client) => clock::timeout(ASK_MAX, client.members()).await,
                 Err(bad) => return (address, Err(bad.to_string())),
             };
-            let told = match answer {
-                Ok(Ok(answer)) => Ok(View::told(&answer.servers)),
+            let reported = match answer {
+                Ok(Ok(answer)) => Ok(View::of_servers(&answer.servers)),
                 Ok(Err(error)) => Err(format!("{address}: {error}")),
                 Err(elapsed) => Err(format!("{address}: no answer within {:?}", elapsed.after)),
             };
-            (address, told)
+            (address, reported)
         };
         let mut asked: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
-        while let Some((address, told)) = asked.next().await {
-            match told {
+        while let Some((address, reported)) = asked.next().await {
+            match reported {
                 // The address keeps its recent failures: this answer does not show that other calls succeed.
-                Ok(Some(told)) => {
-                    let admitted = self.known().admit(&address, &told);
+                Ok(Some(reported)) => {
+                    let admitted = self.known().admit(&address, &reported);
                     if admitted.is_ok() {
-                        self.view.send_if_modified(|view| view.learn(told));
+                        self.view.send_if_modified(|view| view.learn(reported));
                     }
                     self.known().trouble = admitted.err();
                 }

@@ -96,7 +96,7 @@ impl Sending {
                 let once_more = failures < self.resolver.count();
                 shared.pipeline().broken(&error, clock::now(), once_more);
                 shared.over.notify_one();
-                last = shared.pipeline().most_telling(&error);
+                last = shared.pipeline().most_informative(&error);
             }
             if !acked {
                 clock::sleep(next_pause(&mut pause)).await;
@@ -104,7 +104,7 @@ impl Sending {
         }
     }
 
-    /// Uses one server for as long as possible.
+    /// Uses one node for as long as possible.
     async fn attempt(&mut self, deadline: Instant, last: &Error, acked: &mut bool) -> Result<(), Error> {
         let Picked { address, client } = self.resolver.for_produce(deadline).await?;
         let left = match self.open(client).await {
@@ -152,7 +152,7 @@ impl Sending {
                 let is_written = answer.is_ok();
                 shared.pipeline().answered(answer, clock::now())?;
                 *acked |= is_written;
-                // Another batch may be sent now, perhaps to another server.
+                // Another batch may be sent now, perhaps to another node.
                 shared.work.notify_one();
             }
             Err(results.take_ended_idle().unwrap_or(Error::StreamEnded))
@@ -181,7 +181,7 @@ impl Sending {
         }
     }
 
-    /// Sends batches until the producer is done, another server leads, or [`Sending::open`] has something to ask.
+    /// Sends batches until the producer is done, another node leads, or [`Sending::open`] has something to ask.
     async fn send(&self, address: &str, mut sender: ProduceSender) -> Result<(), Error> {
         let shared = &self.shared;
         // Each stream sends what is ready when it opens, however long the opening took.

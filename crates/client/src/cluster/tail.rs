@@ -1,4 +1,4 @@
-//! Reads a partition as a stream, and continues with another server if one fails.
+//! Reads a partition as a stream, and continues with another node if one fails.
 
 use super::Cluster;
 use super::last_read::LastRead;
@@ -11,8 +11,8 @@ use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
 use std::time::Duration;
 
-/// The records of one partition, including future records, in order and each once. When the stream of one server
-/// ends, the stream of another server continues at the next offset.
+/// The records of one partition, including future records, in order and each once. When the stream of one node
+/// ends, the stream of another node continues at the next offset.
 ///
 /// ```
 /// # #[tokio::main]
@@ -38,7 +38,7 @@ pub struct ClusterTail {
     cluster: Cluster,
     /// Where the next stream starts.
     start: Start,
-    /// The server of each new stream must have this record.
+    /// The node of each new stream must have this record.
     last: Option<LastRead>,
     stream: Option<Stream>,
 }
@@ -47,7 +47,7 @@ pub struct ClusterTail {
 struct Stream {
     address: String,
     records: Tail,
-    /// When the last record came, or when another server last confirmed that there is no new record.
+    /// When the last record came, or when another node last confirmed that there is no new record.
     heard: Instant,
 }
 
@@ -59,7 +59,7 @@ impl ClusterTail {
     /// Waits for the next record. Dropping the future loses no record.
     ///
     /// # Errors
-    /// If no server answers within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
+    /// If no node answers within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
     /// does not have the next offset ([`Error::out_of_range`]: the record was deleted, or the log was never that long).
     /// [`Error::OtherHistory`] if the log has lost the last record that the tail returned.
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
@@ -131,7 +131,7 @@ impl ClusterTail {
                     return self.in_turn(record);
                 }
                 Ok(Some(Err(error))) => return Err(error),
-                Ok(None) => return Err(Error::StreamBroken { why: "the server has ended the stream".to_owned() }),
+                Ok(None) => return Err(Error::StreamBroken { why: "the node has ended the stream".to_owned() }),
                 Err(_) => {
                     Box::pin(self.check_silence(idle_timeout)).await?;
                     self.stream.iter_mut().for_each(|stream| stream.heard = clock::now());
@@ -186,7 +186,7 @@ impl ClusterTail {
         }
     }
 
-    /// Asks another server whether there really is no new record.
+    /// Asks another node whether there really is no new record.
     ///
     /// # Errors
     /// If there is one, so that the stream should have returned it.

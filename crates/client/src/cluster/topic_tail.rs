@@ -1,6 +1,6 @@
 //! Reads all partitions of a topic, with a bounded number of calls.
 //!
-//! A stream for each partition would exceed the server's limit of streams, and unread streams would fill the window of
+//! A stream for each partition would exceed the node's limit of streams, and unread streams would fill the window of
 //! their connection. So each read is a call, and a task receives its answer.
 
 use super::Cluster;
@@ -273,7 +273,7 @@ impl TopicTail {
             };
             let place = self.places.entry(number).or_insert(new);
             if end < place.end {
-                // The server is behind, or the partition has lost records.
+                // The node is behind, or the partition has lost records.
                 place.read_to = None;
             }
             place.end = end;

@@ -1,4 +1,4 @@
-//! The calls of [`Client`] for topics and producers, at a server that answers.
+//! The calls of [`Client`] for topics and producers, at a node that answers.
 
 use super::Cluster;
 use crate::client::Client;
@@ -7,28 +7,28 @@ use seedlog_api::v1::{DescribeTopicResponse, ListTopicsResponse, Topic, TopicCha
 use std::time::Duration;
 
 impl Cluster {
-    /// Like [`Client::list_topics`], with further tries after a failure of a server.
+    /// Like [`Client::list_topics`], with further tries after a failure of a node.
     pub async fn list_topics(&self) -> Result<ListTopicsResponse, Error> {
         self.read(|client: Client| async move { client.list_topics().await }, Duration::ZERO).await
     }
 
-    /// Like [`Client::info`], with further tries after a failure of a server.
+    /// Like [`Client::info`], with further tries after a failure of a node.
     pub async fn info(&self) -> Result<Topic, Error> {
         self.read(|client: Client| async move { client.info().await }, Duration::ZERO).await
     }
 
-    /// Like [`Client::describe`], with further tries after a failure of a server.
+    /// Like [`Client::describe`], with further tries after a failure of a node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
         self.read(|client: Client| async move { client.describe().await }, Duration::ZERO).await
     }
 
-    /// Like [`Client::describe_for_produce`], with further tries after a failure of a server.
+    /// Like [`Client::describe_for_produce`], with further tries after a failure of a node.
     pub async fn describe_for_produce(&self, producer_id: Option<u64>) -> Result<DescribeTopicResponse, Error> {
         let call = |client: Client| async move { client.describe_for_produce(producer_id).await };
         self.ask(call, Duration::ZERO, true).await
     }
 
-    /// Like [`Client::register_producer`], with further tries after a failure of a server.
+    /// Like [`Client::register_producer`], with further tries after a failure of a node.
     pub async fn register_producer(&self) -> Result<u64, Error> {
         self.read(|client: Client| async move { client.register_producer().await }, Duration::ZERO).await
     }

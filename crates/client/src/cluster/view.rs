@@ -1,11 +1,11 @@
-//! Combines the answers of the servers about their cluster. This module does no I/O and reads no clock.
+//! Combines the answers of the nodes about their cluster. This module does no I/O and reads no clock.
 
 use seedlog_api::v1::{Role, Server};
 
 /// The cluster as the client knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct View {
-    /// The id of the cluster. Empty if the server does not send it.
+    /// The id of the cluster. Empty if the node does not send it.
     pub cluster_id: String,
     /// The term of the leader below.
     pub term: u64,
@@ -16,16 +16,16 @@ pub(crate) struct View {
     /// newer.
     applied_index: u64,
     /// Addresses can change without a new log entry. Then the leader's answer is newer than a follower's, and a later
-    /// answer of a server is newer than its earlier one.
+    /// answer of a node is newer than its earlier one.
     answered_by_leader: bool,
     answered_by: String,
 }
 
 impl View {
-    /// Reads the answer of one server. Returns `None` if the server knows no leader, or not its own term.
+    /// Reads the answer of one node. Returns `None` if the node knows no leader, or not its own term.
     ///
     /// Only the answering server has a term in the list: the term of the leader that it names.
-    pub fn told(servers: &[Server]) -> Option<View> {
+    pub fn of_servers(servers: &[Server]) -> Option<View> {
         let own = servers.iter().find(|server| server.term > 0)?;
         let is_usable = |server: &&Server| !server.rpc_addr.is_empty() && server.role() != Role::Unspecified;
         let mut members: Vec<&Server> = servers.iter().filter(is_usable).collect();
@@ -49,12 +49,12 @@ impl View {
 
     /// Takes an answer over if it is newer. Returns whether the leader or the members have changed. A leader that was
     /// cut off still claims to lead, so the higher term wins.
-    pub fn learn(&mut self, told: View) -> bool {
-        let is_newer =
-            told.rank() > self.rank() || (told.rank() == self.rank() && told.answered_by == self.answered_by);
-        let changes = is_newer && (&told.leader, &told.others) != (&self.leader, &self.others);
+    pub fn learn(&mut self, reported: View) -> bool {
+        let is_newer = reported.rank() > self.rank()
+            || (reported.rank() == self.rank() && reported.answered_by == self.answered_by);
+        let changes = is_newer && (&reported.leader, &reported.others) != (&self.leader, &self.others);
         if is_newer {
-            *self = told;
+            *self = reported;
         }
         changes
     }
@@ -68,8 +68,8 @@ impl View {
 mod tests {
     use super::*;
 
-    /// The answer of the server `by`, one of a, b and c.
-    fn told(by: &str, term: u64, leader: &str, applied_index: u64) -> Option<View> {
+    /// The answer of the node `by`, one of a, b and c.
+    fn reported(by: &str, term: u64, leader: &str, applied_index: u64) -> Option<View> {
         let server = |id: &str| {
             let role = if id == leader { Role::Leader } else { Role::Voter };
             let server = Server {
@@ -81,51 +81,51 @@ mod tests {
             };
             if id == by { Server { term, applied_index, ..server } } else { server }
         };
-        View::told(&["c", "a", "b"].map(server))
+        View::of_servers(&["c", "a", "b"].map(server))
     }
 
     #[test]
     fn the_others_are_all_members_but_the_leader_in_a_fixed_order() {
-        let view = told("a", 3, "b", 7).unwrap();
+        let view = reported("a", 3, "b", 7).unwrap();
         assert_eq!((view.leader.as_deref(), view.others), (Some("b:1"), vec!["a:1".to_owned(), "c:1".to_owned()]));
     }
 
     #[test]
     fn an_answer_without_a_leader_is_ignored() {
-        assert_eq!(told("a", 3, "unknown", 7), None);
-        assert_eq!(told("unknown", 3, "a", 7), None);
+        assert_eq!(reported("a", 3, "unknown", 7), None);
+        assert_eq!(reported("unknown", 3, "a", 7), None);
     }
 
     #[test]
     fn a_former_leader_does_not_replace_its_successor() {
         let mut view = View::default();
-        assert!(view.learn(told("a", 3, "a", 7).unwrap()));
-        assert!(view.learn(told("b", 4, "c", 5).unwrap()));
-        assert!(!view.learn(told("a", 3, "a", 9).unwrap()));
+        assert!(view.learn(reported("a", 3, "a", 7).unwrap()));
+        assert!(view.learn(reported("b", 4, "c", 5).unwrap()));
+        assert!(!view.learn(reported("a", 3, "a", 9).unwrap()));
         assert_eq!((view.term, view.leader.as_deref()), (4, Some("c:1")));
     }
 
     #[test]
     fn a_new_address_is_learnt_from_the_leader_and_from_the_server_that_answered_last() {
         let moved = |by: &str| {
-            let mut view = told(by, 3, "a", 7).unwrap();
+            let mut view = reported(by, 3, "a", 7).unwrap();
             view.others[0] = "elsewhere:1".to_owned();
             view
         };
-        let mut view = told("b", 3, "a", 7).unwrap();
+        let mut view = reported("b", 3, "a", 7).unwrap();
         assert!(!view.learn(moved("c")), "which of the two followers is right is not known");
         assert!(view.learn(moved("b")));
-        assert!(!view.learn(told("c", 3, "a", 7).unwrap()));
-        let mut view = told("b", 3, "a", 7).unwrap();
+        assert!(!view.learn(reported("c", 3, "a", 7).unwrap()));
+        let mut view = reported("b", 3, "a", 7).unwrap();
         assert!(view.learn(moved("a")), "the leader knows better");
-        assert!(!view.learn(told("b", 3, "a", 7).unwrap()));
-        assert!(view.learn(told("a", 3, "a", 7).unwrap()), "it has moved back");
+        assert!(!view.learn(reported("b", 3, "a", 7).unwrap()));
+        assert!(view.learn(reported("a", 3, "a", 7).unwrap()), "it has moved back");
     }
 
     #[test]
     fn an_answer_without_news_changes_nothing() {
-        let mut view = told("a", 3, "a", 7).unwrap();
-        assert!(!view.learn(told("b", 3, "a", 6).unwrap()), "it is behind");
-        assert!(!view.learn(told("a", 3, "a", 8).unwrap()), "it says the same");
+        let mut view = reported("a", 3, "a", 7).unwrap();
+        assert!(!view.learn(reported("b", 3, "a", 6).unwrap()), "it is behind");
+        assert!(!view.learn(reported("a", 3, "a", 8).unwrap()), "it says the same");
     }
 }

@@ -42,10 +42,10 @@ impl Mirror {
             sent => sent.map_err(MirrorError::at(Side::Destination)),
         };
         self.for_each(&commits, &send).await?;
-        let told = std::mem::take(refused);
+        let logged = std::mem::take(refused);
         for (group, error) in refusals.into_inner().unwrap_or_default() {
             refused.insert(group.clone());
-            if !told.contains(&group) {
+            if !logged.contains(&group) {
                 tell(News::OffsetsRefused { group, error });
             }
         }

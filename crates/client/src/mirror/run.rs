@@ -124,15 +124,15 @@ impl Mirror {
     /// Another program has written to the copy between its check and the claim. If the new records are not those of the
     /// source, gives the topic back as it was.
     async fn check_claim(&self, claimed: &Claimed, checked: Topic) -> Result<(), MirrorError> {
-        let looked = self.list_pairs(claimed, true).await.map(drop);
-        if let Err(MirrorError::Diverged { topic, .. } | MirrorError::SourceIsShorter { topic, .. }) = &looked
+        let listed = self.list_pairs(claimed, true).await.map(drop);
+        if let Err(MirrorError::Diverged { topic, .. } | MirrorError::SourceIsShorter { topic, .. }) = &listed
             && *topic == checked.name
         {
             let back = TopicChange { mirror_of: Some(checked.mirror_of), ..TopicChange::default() };
             let copy = self.destination.topic(topic).topic_id(checked.id);
             copy.set_topic(back).await.map_err(MirrorError::at(Side::Destination))?;
         }
-        looked
+        listed
     }
 
     /// Moves the copy to the first offset of the source, if the copy ends before it.

@@ -1,4 +1,4 @@
-//! The client of a cluster, with several servers that share one log.
+//! The client of a cluster, with several nodes that share one log.
 
 use crate::memory_log::*;
 use seedlog_client::{
@@ -34,13 +34,13 @@ impl Group {
         group
     }
 
-    /// From now on this server answers that `leader` leads in this term.
+    /// From now on this node answers that `leader` leads in this term.
     pub fn tells(&self, teller: usize, leader: usize, term: u64) {
         let addresses: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
         self.says(teller, leader, term, &addresses);
     }
 
-    /// From now on this server answers with these addresses.
+    /// From now on this node answers with these addresses.
     pub fn advertises(&self, teller: usize, addresses: &[&str]) {
         self.says(teller, 0, 1, addresses);
     }
@@ -57,7 +57,7 @@ impl Group {
         *self.nodes[teller].servers.lock().unwrap() = addresses.iter().enumerate().map(server).collect();
     }
 
-    /// From now on the servers answer with this cluster id.
+    /// From now on the nodes answer with this cluster id.
     pub fn belongs_to(&self, cluster_id: &str) {
         for node in &self.nodes {
             node.servers.lock().unwrap().iter_mut().for_each(|server| server.cluster_id = cluster_id.to_owned());
@@ -82,7 +82,7 @@ impl Group {
         Cluster::connect_with(seeds.iter().map(|seed| &self.addresses[*seed]), options).unwrap()
     }
 
-    /// Waits until the client has asked each server again for the members.
+    /// Waits until the client has asked each node again for the members.
     async fn asked_again(&self) {
         let asked = |node: &MemoryLog| node.seen.asked.load(Relaxed);
         for node in &self.nodes {
@@ -157,7 +157,7 @@ async fn the_leader_of_the_highest_term_gets_the_writes() {
     group.tells(2, 2, 2);
     let produced = cluster.produce_if(records(&[MUTE]), &sequence(0)).await.unwrap();
     assert_eq!((produced.first_offset, produced.repeated), (1, true), "another one says that it is there");
-    // After this pause the client no longer avoids a server because of a failure.
+    // After this pause the client no longer avoids a node because of a failure.
     clock::sleep(Duration::from_secs(3)).await;
     let before = group.produced();
     cluster.produce_batch(records(&["b"])).await.unwrap();
@@ -208,7 +208,7 @@ async fn a_tail_goes_on_elsewhere_when_its_server_ends_it_or_gives_nothing() {
     for offset in 1..5 {
         assert_eq!(tail.next().await.unwrap().offset, offset);
     }
-    // The server of the stream stops sending records. The other servers have them.
+    // The node of the stream stops sending records. The other nodes have them.
     cluster.produce_batch(values[5..].iter().map(|value| record(value)).collect()).await.unwrap();
     for offset in 5..10 {
         let next = clock::timeout(Duration::from_secs(20), tail.next()).await.expect("another one has it");
@@ -248,7 +248,7 @@ async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_c
     };
     assert_eq!(clock::timeout(40 * SHORT, until_it_is_there).await.expect("it goes elsewhere").value, "d");
     tail.seek(9);
-    assert_eq!(clock::timeout(SHORT, tail.next()).await.map_err(|_| ()), Err(()), "it waits, as the server does");
+    assert_eq!(clock::timeout(SHORT, tail.next()).await.map_err(|_| ()), Err(()), "it waits, as the node does");
 }
 
 #[tokio::test]

@@ -156,7 +156,7 @@ async fn a_record_that_no_message_can_hold_is_refused_at_once() {
 #[tokio::test]
 async fn followers_forward_the_records_if_the_leader_cannot_be_reached() {
     let group = Group::of(3).await;
-    // Two addresses without a server, and an invalid address.
+    // Two addresses without a node, and an invalid address.
     (0..3).for_each(|teller| group.advertises(teller, &["127.0.0.1:9", "127.0.0.1:10", "no address"]));
     let producer = producer(&group);
     assert_eq!(offsets(&sent(&producer, &["a", "b", "c"]).await), [Ok(0), Ok(1), Ok(2)]);
@@ -212,7 +212,7 @@ async fn an_ordered_producer_tries_each_server_and_again_until_its_timeout() {
         group.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
         if delivery_timeout.is_zero() {
             assert!(sent(&producer, &["c"]).await[0].is_err());
-            clock::timeout(LIMIT, producer.ended()).await.expect("the producer ends when no server answers");
+            clock::timeout(LIMIT, producer.ended()).await.expect("the producer ends when no node answers");
         } else {
             let delivery = producer.send(record("c")).await.unwrap();
             clock::sleep(SHORT).await;

@@ -1,4 +1,4 @@
-//! A log in memory. The value of a record decides how the server handles it.
+//! A log in memory. The value of a record decides how the node handles it.
 
 use crate::memory_admin::MemoryAdmin;
 use futures_util::stream::{self, BoxStream, StreamExt};
@@ -21,18 +21,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-/// The server appends the record and does not answer.
+/// The node appends the record and does not answer.
 pub const MUTE: &str = "mute";
-/// The server refuses the record, because there is no leader.
+/// The node refuses the record, because there is no leader.
 pub const LEADERLESS: &str = "leaderless";
-/// The server refuses the record, because a client has fenced the log.
+/// The node refuses the record, because a client has fenced the log.
 pub const FENCED: &str = "fenced";
-/// The server refuses the whole batch of the record.
+/// The node refuses the whole batch of the record.
 pub const LARGE: &str = "large";
-/// The server ends the stream: with an error, and below without one.
+/// The node ends the stream: with an error, and below without one.
 pub const FAIL_STREAM: &str = "fail stream";
 pub const END_STREAM: &str = "end stream";
-/// The server answers and then ends the stream.
+/// The node answers and then ends the stream.
 pub const LAST: &str = "last";
 
 type Batches = BTreeMap<(u64, u16, u32), ProduceResponse>;
@@ -40,7 +40,7 @@ type Batches = BTreeMap<(u64, u16, u32), ProduceResponse>;
 #[derive(Clone, Default)]
 pub struct MemoryLog {
     pub records: Arc<Mutex<Vec<Record>>>,
-    /// The members that the server returns. If empty, the server returns only itself.
+    /// The members that the node returns. If empty, the node returns only itself.
     pub servers: Arc<Mutex<Vec<Server>>>,
     pub seen: Arc<Seen>,
     /// The answers to the batches of producers, by id, epoch and sequence.
@@ -56,9 +56,9 @@ pub struct Seen {
     pub asked: AtomicU32,
     /// Opened produce streams.
     pub streams: AtomicU32,
-    /// The server refuses all calls as if it were down.
+    /// The node refuses all calls as if it were down.
     pub down: AtomicBool,
-    /// The server appends records and does not answer.
+    /// The node appends records and does not answer.
     pub silent: AtomicBool,
     /// The consume streams return no records.
     pub stalled: AtomicBool,
@@ -86,7 +86,7 @@ impl MemoryLog {
             .add(AdminServer::new(MemoryAdmin))
     }
 
-    /// Starts a server, and a client with short timeouts.
+    /// Starts a node, and a client with short timeouts.
     pub async fn with_client() -> (MemoryLog, Client) {
         MemoryLog::with_continue_on_error(true).await
     }

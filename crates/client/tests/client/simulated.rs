@@ -1,4 +1,4 @@
-//! A server that is killed or cut off during a call.
+//! A node that is killed or cut off during a call.
 
 use crate::memory_log::*;
 use madsim::net::NetSim;

@@ -41,7 +41,7 @@ messages! {
         cluster_id: Option<String> [2..],
         controller_id: i32 [1..] = -1,
         topics: Vec<TopicMetadata>,
-        /// The default means that the server does not tell.
+        /// The default means that the node does not tell.
         authorized_operations: i32 [8..] = i32::MIN,
     }
 

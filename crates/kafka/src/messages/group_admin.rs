@@ -36,7 +36,7 @@ messages! {
         protocol_type: String,
         protocol: String,
         members: Vec<DescribedMember>,
-        /// The default means that the server does not tell.
+        /// The default means that the node does not tell.
         authorized_operations: i32 [3..] = i32::MIN,
     }
 

@@ -23,7 +23,7 @@ messages! {
         topics: Vec<ByTopic<ProducePartition>>,
     }
 
-    /// The fields before the records. A server decodes the request in parts, because it can be very large.
+    /// The fields before the records. A node decodes the request in parts, because it can be very large.
     ProduceOptions {
         transactional_id: Option<String> [3..],
         /// -1 or 1. With 0, the request gets no response.

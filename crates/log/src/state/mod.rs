@@ -11,6 +11,7 @@ pub(crate) mod extents;
 pub mod generation;
 pub(crate) mod groups;
 pub(crate) mod level;
+pub(crate) mod needed_level;
 pub(crate) mod partition;
 pub(crate) mod producers;
 pub(crate) mod refusal;

@@ -21,7 +21,7 @@ use std::time::Duration;
 /// How many steps the journal remembers: about 400 KiB, and several seconds of a busy node.
 const STEPS_MAX: usize = 8192;
 /// Several threads note steps. A thread may note its step this late, after newer steps of others.
-const NOTED_WITHIN: Duration = Duration::from_millis(10);
+const NOTING_MAX: Duration = Duration::from_millis(10);
 
 /// What this node did with entries, or what a peer did for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Journal {
         let mut found: Vec<Step> = Vec::new();
         let Some(journal) = &self.steps else { return found };
         let journal = journal.lock().expect("no holder panics");
-        let recent = journal.kept.iter().rev().take_while(|step| step.ended + NOTED_WITHIN >= since);
+        let recent = journal.kept.iter().rev().take_while(|step| step.ended + NOTING_MAX >= since);
         for step in recent.filter(|step| step.last >= entry && step.ended >= since) {
             // The earliest step that reaches the entry is the one that had it.
             match found.iter_mut().find(|later| later.action == step.action) {

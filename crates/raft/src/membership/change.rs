@@ -201,7 +201,7 @@ impl Membership {
             return Ok(());
         }
         let to = self.successor(&status, to).await?;
-        self.node.handover_term().fetch_max(status.term, Ordering::Relaxed);
+        self.node.transfer_term().fetch_max(status.term, Ordering::Relaxed);
         self.node
             .raft()
             .trigger()

@@ -131,7 +131,7 @@ impl Membership {
     ///
     /// # Errors
     /// The reason, for the leader.
-    pub fn follows_level(&self, level: FeatureLevel) -> Result<(), String> {
+    pub fn supports_level(&self, level: FeatureLevel) -> Result<(), String> {
         let supported = self.node.config().level;
         if level <= supported {
             return Ok(());
@@ -166,7 +166,7 @@ impl Node {
             let Payload::Normal(proposal) = &entry.payload else { continue };
             let needed =
                 needed_level(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
-            self.membership().follows_level(needed)?;
+            self.membership().supports_level(needed)?;
         }
         Ok(())
     }

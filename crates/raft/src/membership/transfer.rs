@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub async fn on_full_disk(node: Node) {
     let mut refused = node.disk_full_refusals().subscribe();
     // Whether the log says that no other voter has space.
-    let mut told = false;
+    let mut has_warned = false;
     loop {
         select! {
             _ = node.stopped() => return,
@@ -31,7 +31,7 @@ pub async fn on_full_disk(node: Node) {
         refused.borrow_and_update();
         select! {
             _ = node.stopped() => return,
-            () = hand_over_full_disk(&node, &mut told) => {}
+            () = transfer_from_full_disk(&node, &mut has_warned) => {}
         }
         select! {
             _ = node.stopped() => return,
@@ -61,7 +61,7 @@ pub async fn on_damage(node: Node) {
             () = clock::sleep_until(since + DAMAGED_MAX) => true,
         };
         if late {
-            hand_over_damaged_log(&node).await;
+            transfer_from_damaged_log(&node).await;
             select! {
                 _ = node.stopped() => return,
                 () = clock::sleep(PAUSE) => {}
@@ -88,7 +88,7 @@ pub async fn on_stalled_disk(node: Node) {
             (true, Some(_)) => {
                 select! {
                     _ = node.stopped() => return,
-                    () = hand_over_stalled_disk(&node) => {}
+                    () = transfer_from_stalled_disk(&node) => {}
                 }
                 pause = PAUSE;
             }
@@ -99,7 +99,7 @@ pub async fn on_stalled_disk(node: Node) {
 }
 
 /// The stalled leader accepts no more entries, so the other voters soon have all of them.
-async fn hand_over_stalled_disk(node: &Node) {
+async fn transfer_from_stalled_disk(node: &Node) {
     let status = node.monitor().status();
     if status.role != Role::Leader || !node.monitor().are_others_a_majority() {
         return;
@@ -113,7 +113,7 @@ async fn hand_over_stalled_disk(node: &Node) {
     }
 }
 
-async fn hand_over_damaged_log(node: &Node) {
+async fn transfer_from_damaged_log(node: &Node) {
     let status = node.monitor().status();
     if status.role != Role::Leader {
         return;
@@ -128,12 +128,12 @@ async fn hand_over_damaged_log(node: &Node) {
     }
 }
 
-async fn hand_over_full_disk(node: &Node, told: &mut bool) {
+async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
     // There may be free space again, or another leader.
     if node.monitor().status().role != Role::Leader
         || node.disk_space().reserve(node.config().produce_bytes_max as u64).await.is_ok()
     {
-        *told = false;
+        *has_warned = false;
         return;
     }
     // The new leader must have space for at least one call of the largest size.
@@ -156,7 +156,7 @@ async fn hand_over_full_disk(node: &Node, told: &mut bool) {
             }
         }
     }
-    if !std::mem::replace(told, true) {
+    if !std::mem::replace(has_warned, true) {
         tracing::warn!("this leader's disk is full, and no voter with the whole log reports free space");
     }
 }

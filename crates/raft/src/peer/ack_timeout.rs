@@ -99,8 +99,8 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    async fn is_overdue(in_flight: &InFlight, patience: Duration, within: Duration) -> bool {
-        clock::timeout(within, in_flight.overdue(patience)).await.is_ok()
+    async fn is_overdue(in_flight: &InFlight, patience: Duration, wait_max: Duration) -> bool {
+        clock::timeout(wait_max, in_flight.overdue(patience)).await.is_ok()
     }
 
     #[tokio::test]

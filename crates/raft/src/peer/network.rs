@@ -41,7 +41,7 @@ use tonic::{Code, Status};
 /// wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even more.
 const GATHER_MAX: Duration = Duration::from_millis(2);
 
-/// A server takes 1,024 calls on a connection.
+/// A node takes 1,024 calls on a connection.
 const GROUP_CALLS_PER_CONNECTION: usize = 512;
 
 /// A client with its address. The number of references tells how many calls use it.

@@ -172,7 +172,7 @@ impl Raft for Service {
         node.may_append(&leader, request.acknowledged)?;
         let checkpoint = wire::intact(request.checkpoint, request.checkpoint_crc)?;
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
-        node.membership().follows_level(level).map_err(Status::failed_precondition)?;
+        node.membership().supports_level(level).map_err(Status::failed_precondition)?;
         let checkpoint = Checkpoint::decode(&checkpoint);
         let snapshot = checkpoint.and_then(types::snapshot_of);
         let snapshot =

@@ -56,7 +56,14 @@ impl Progress {
 
     /// Wakes the readers of the partitions that have `grown`. After a trim or a deletion, wakes all readers.
     pub fn publish(&self, applied: Applied, grown: impl IntoIterator<Item = PartitionId>) {
-        let has_deleted = self.now().deleted_end != applied.deleted_end;
+        let before = self.now();
+        assert!(
+            before.last <= applied.last,
+            "the applied entry went back from {:?} to {:?}",
+            before.last,
+            applied.last
+        );
+        let has_deleted = before.deleted_end != applied.deleted_end;
         self.sender.send(applied);
         let mut waiting = self.waiting.lock().expect("no holder panics");
         grown.into_iter().for_each(|partition| drop(waiting.remove(&partition)));

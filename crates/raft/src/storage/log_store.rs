@@ -247,7 +247,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        *self.shared.committed.lock().expect("no holder panics") = committed;
+        let before = std::mem::replace(&mut *self.shared.committed.lock().expect("no holder panics"), committed);
+        assert!(before <= committed, "the committed entry went back from {before:?} to {committed:?}");
         let now = clock::now();
         self.shared.journal.note(committed.as_ref().map(types::entry_id), [(Action::Commit, now, now)]);
         match committed {
@@ -295,6 +296,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let mut recent = self.shared.recent();
         if let Some(from) = recent.truncate_after(last.as_ref().map(types::entry_id)) {
+            let committed = self.committed().map(|committed| committed.index);
+            assert!(committed < Some(from), "the log is cut at index {from}, and committed up to {committed:?}");
             self.shared.publish(&recent);
             self.send(Request::Truncate { from })?;
         }

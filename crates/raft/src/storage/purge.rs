@@ -67,6 +67,7 @@ pub async fn run(
         if let Some(checkpoint) = chosen
             && let Some(upto) = checkpoint.last
         {
+            assert!(upto.index <= index, "a purge up to {upto}, after the applied and durable index {index}");
             snapshot.advance(checkpoint);
             if free(&raft, &store, upto).await.is_none() {
                 return;

@@ -121,6 +121,7 @@ impl SharedLog {
 
     pub fn publish(&self, recent: &RecentEntries) {
         let end = recent.durable_end();
+        assert!(end <= recent.next_index(), "the log is durable up to index {end}, past its end");
         self.durable_end.send_if_modified(|current| std::mem::replace(current, end) != end);
     }
 }

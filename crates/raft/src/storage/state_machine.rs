@@ -81,6 +81,8 @@ impl StateMachine {
 
     fn fold(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
         let mut applied = self.state.lock().expect("no holder panics");
+        let is_next = entry.id.index == applied.next_index() && Some(entry.id) > applied.last;
+        assert!(is_next, "entry {} is applied after {:?}", entry.id, applied.last);
         let step = applied.state.decide(entry)?;
         self.grown.push(step.placement.partition);
         Ok(applied.apply_step(entry, step))

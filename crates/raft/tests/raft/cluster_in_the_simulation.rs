@@ -336,7 +336,7 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
 }
 
 #[tokio::test]
-async fn a_leader_with_a_full_disk_hands_over_to_a_voter_with_space() {
+async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_space() {
     let machines = cluster().await;
     assert_eq!(machines[0].produce("record 0").await, 0);
     let full = leader(&machines).await;

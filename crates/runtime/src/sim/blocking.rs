@@ -64,10 +64,10 @@ pub fn set_stalled_disk(node: NodeId, is_stalled: bool) {
 
 /// Returns when the disk of this node is not stalled.
 pub async fn wait_for_disk() {
-    const LOOK_EVERY: Duration = Duration::from_millis(10);
+    const POLL_EVERY: Duration = Duration::from_millis(10);
     let node = plugin::node();
     while with_node(node, |node| node.blocking.is_stalled) {
-        sleep_world(LOOK_EVERY).await;
+        sleep_world(POLL_EVERY).await;
     }
 }
 

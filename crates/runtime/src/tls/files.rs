@@ -1,7 +1,7 @@
 //! Reads certificates and keys.
 
-use crate::followed_files::Unreadable;
 use crate::text::without_bom;
+use crate::watched_files::Unreadable;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{Error as PemError, PemObject as _};

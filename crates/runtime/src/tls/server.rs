@@ -5,8 +5,8 @@ use super::faults::server_fault;
 use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
 use crate::clock;
 use crate::disk::Disk;
-use crate::followed_files::FollowedFiles;
 use crate::rpc::Identity;
+use crate::watched_files::WatchedFiles;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -65,10 +65,10 @@ impl ServerTls {
         name_of: NameOf,
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca } = files.clone();
-        let (followed, read) = FollowedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
+        let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
         let current = RwLock::new(Arc::new(Current::new(&files, &read, |_| Ok(()))?));
         let tls = Arc::new(ServerTls { files, name_of, current });
-        drop(crate::spawn(reload(Arc::downgrade(&tls), followed, host)));
+        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, host)));
         Ok(tls)
     }
 
@@ -89,19 +89,17 @@ impl ServerTls {
     }
 }
 
-async fn reload(tls: Weak<ServerTls>, mut followed: FollowedFiles, host: String) {
+async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String) {
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {
-            None => (followed.changed().await, true),
-            Some(read) => {
-                clock::timeout(CHECK_AGAIN, followed.changed()).await.map_or((read, false), |new| (new, true))
-            }
+            None => (watched.changed().await, true),
+            Some(read) => clock::timeout(CHECK_AGAIN, watched.changed()).await.map_or((read, false), |new| (new, true)),
         };
         let Some(tls) = tls.upgrade() else { return };
         let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &host);
         let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
-        followed.note_rejection(next.as_ref().err());
+        watched.note_rejection(next.as_ref().err());
         match next {
             Ok(next) => {
                 *tls.current.write().expect("no holder panics") = Arc::new(next);

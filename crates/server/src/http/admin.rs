@@ -39,7 +39,7 @@ struct Removed {
     id: String,
 }
 
-/// The id is null if this server does not know the new leader yet.
+/// The id is null if this node does not know the new leader yet.
 #[derive(Serialize)]
 struct Leader {
     id: Option<String>,
@@ -79,7 +79,7 @@ pub async fn raise_level(service: &Service) -> Result<Response, Failure> {
 
 /// Parses a body as each of the requests.
 #[cfg(any(test, fuzzing))]
-pub(super) fn understood(body: &[u8]) -> [Result<(), super::body::BadBody>; 3] {
+pub(super) fn understood(body: &[u8]) -> [Result<(), super::failure::BadBody>; 3] {
     [
         json::<RemoveJson>(body, REMOVE).map(drop),
         json::<ReplaceJson>(body, REPLACE).map(drop),

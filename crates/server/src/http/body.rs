@@ -1,6 +1,6 @@
 //! Request bodies: reads them within limits, parses their JSON, and says where exactly an invalid body is wrong.
 
-use super::failure::Failure;
+use super::failure::{BadBody, Failure};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::service::Service;
 use axum::body::{Body, HttpBody};
@@ -24,19 +24,6 @@ use std::time::Duration;
 const BODY_DEADLINE: Duration = Duration::from_secs(30);
 
 pub const NO_BODY: Bytes = Bytes::new();
-
-/// A body that cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadBody {
-    #[error("the body is empty, expected {expected}")]
-    Empty { expected: &'static str },
-    #[error("the body is not the JSON expected here: {what} at line {line}, column {column}; expected {expected}")]
-    Json { what: String, line: usize, column: usize, expected: &'static str },
-    #[error("{field} is not valid base64 (standard alphabet, padded): {what} at position {position} of the string")]
-    Base64 { field: String, what: String, position: usize },
-    #[error("{field} {what}")]
-    Field { field: String, what: &'static str },
-}
 
 /// Reads the whole body. A large one has a reservation of memory, which ends with the bytes. A stopping node does not
 /// wait for the rest of a body.

@@ -2,8 +2,8 @@
 //! reads one. The content type does not matter.
 
 use super::answer;
-use super::body::{BadBody, Object, decoded, json};
-use super::failure::Failure;
+use super::body::{Object, decoded, json};
+use super::failure::{BadBody, Failure};
 use super::whole::Whole;
 use crate::service::Service;
 use axum::response::Response;

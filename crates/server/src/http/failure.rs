@@ -1,7 +1,6 @@
 //! Errors of HTTP requests: the status, and a JSON object with code, message, reason and further fields.
 
 use super::answer;
-use super::body::BadBody;
 use super::query::BadQuery;
 use crate::call::{Failed, code_name};
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -13,6 +12,19 @@ use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 use std::time::Duration;
 use tonic::Code;
+
+/// A body that cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BadBody {
+    #[error("the body is empty, expected {expected}")]
+    Empty { expected: &'static str },
+    #[error("the body is not the JSON expected here: {what} at line {line}, column {column}; expected {expected}")]
+    Json { what: String, line: usize, column: usize, expected: &'static str },
+    #[error("{field} is not valid base64 (standard alphabet, padded): {what} at position {position} of the string")]
+    Base64 { field: String, what: String, position: usize },
+    #[error("{field} {what}")]
+    Field { field: String, what: &'static str },
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {

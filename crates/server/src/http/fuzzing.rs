@@ -1,8 +1,7 @@
 //! Properties that hold for any request; the functions panic if one does not. The fuzz target in `crates/fuzz` and a
 //! property test call them.
 
-use super::body::BadBody;
-use super::failure::Failure;
+use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::routes::ROUTES;
 use super::{admin, chapter_1, events, records, topics};

@@ -1,8 +1,8 @@
 //! `/v1/groups`: lists, describes and deletes consumer groups, and reads and commits their offsets.
 
 use super::answer;
-use super::body::{BadBody, given, json};
-use super::failure::Failure;
+use super::body::{given, json};
+use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::whole::Whole;
 use crate::service::Service;

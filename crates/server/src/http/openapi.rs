@@ -16,7 +16,7 @@ pub fn document() -> Response {
 #[cfg(test)]
 mod tests {
     use super::DOCUMENT;
-    use crate::http::body::BadBody;
+    use crate::http::failure::BadBody;
     use crate::http::failure::Failure;
     use crate::http::metrics::Format;
     use crate::http::query::BadQuery;

@@ -1,8 +1,7 @@
 //! `/v1/producers`. An id is a string in JSON, because JavaScript and jq would round a number of 63 bits.
 
 use super::answer;
-use super::body::BadBody;
-use super::failure::Failure;
+use super::failure::{BadBody, Failure};
 use super::query::number;
 use crate::service::Service;
 use axum::response::Response;

@@ -1,7 +1,7 @@
 //! `/v1/topics/NAME/records`: produce and consume, with the same options as in gRPC.
 
-use super::body::{BadBody, Object, decoded, given, json};
-use super::failure::Failure;
+use super::body::{Object, decoded, given, json};
+use super::failure::{BadBody, Failure};
 use super::query::{BadQuery, Query};
 use super::whole::Whole;
 use super::{answer, producers};
@@ -64,7 +64,7 @@ struct RecordIn {
     timestamp_ms: Option<Whole<i64>>,
     #[serde(default, rename = "type")]
     kind: Whole<u32>,
-    /// The server sets these fields. They are ignored here, so that a client can send a consumed record back.
+    /// The node sets these fields. They are ignored here, so that a client can send a consumed record back.
     #[serde(default, rename = "offset")]
     _offset: Option<IgnoredAny>,
     #[serde(default, rename = "term")]

@@ -1,4 +1,4 @@
-//! `/v1/servers`: the members of the cluster, and the other servers that gossip knows.
+//! `/v1/servers`: the members of the cluster, and the other nodes that gossip knows.
 
 use super::answer;
 use super::failure::Failure;
@@ -14,7 +14,7 @@ struct Servers {
     non_members: Vec<ServerJson>,
 }
 
-/// A server knows its own numbers only. The leader also knows the `matched_index` of each member.
+/// A node knows its own numbers only. The leader also knows the `matched_index` of each member.
 #[derive(Serialize)]
 struct ServerJson {
     id: String,
@@ -48,7 +48,7 @@ struct OwnNumbers {
     sync_us: Option<u64>,
     /// Null if the heartbeat is long enough.
     heartbeat_ms_least: Option<u64>,
-    /// Null if the server is ready.
+    /// Null if the node is ready.
     not_ready: Option<String>,
     /// Null if it is not known.
     disk_free_bytes: Option<u64>,
@@ -97,7 +97,7 @@ fn server(server: Server) -> ServerJson {
         Role::Leader => "leader",
         Role::Voter => "voter",
         Role::Learner => "learner",
-        // The server that answers does not know yet that it is a member.
+        // The node that answers does not know yet that it is a member.
         Role::Unspecified if answers => "starting",
         Role::Unspecified => "unknown",
     };

@@ -1,7 +1,7 @@
 //! `/v1/topics`: lists, creates, describes, changes, trims and deletes topics.
 
-use super::body::{BadBody, given, json};
-use super::failure::Failure;
+use super::body::{given, json};
+use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::whole::Whole;
 use super::{answer, producers};

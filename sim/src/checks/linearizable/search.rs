@@ -263,7 +263,7 @@ mod tests {
         history
     }
 
-    fn told(called_ns: u64, returned_ns: u64, said: Said) -> bool {
+    fn accepts(called_ns: u64, returned_ns: u64, said: Said) -> bool {
         let mut history = three();
         history.calls.push(Call { client: 5, called_ns, returned_ns, said });
         check(&history).is_ok()
@@ -272,22 +272,22 @@ mod tests {
     #[test]
     fn an_answer_that_is_true_at_some_moment_of_the_call_passes() {
         assert_eq!(check(&three()), Ok(()));
-        assert!(told(5, 15, Said::Range { first: 0, next: 0 }) && told(5, 15, Said::Range { first: 0, next: 1 }));
-        assert!(told(35, 36, Said::Next { next: 1 }) && told(35, 36, Said::Next { next: 2 }));
-        assert!(told(45, 46, Said::Hit { offset: 2 }));
+        assert!(accepts(5, 15, Said::Range { first: 0, next: 0 }) && accepts(5, 15, Said::Range { first: 0, next: 1 }));
+        assert!(accepts(35, 36, Said::Next { next: 1 }) && accepts(35, 36, Said::Next { next: 2 }));
+        assert!(accepts(45, 46, Said::Hit { offset: 2 }));
     }
 
     #[test]
     fn canaries_an_end_that_is_old_and_one_that_is_yet_to_come() {
-        assert!(!told(25, 26, Said::Range { first: 0, next: 0 }));
-        assert!(!told(25, 26, Said::Range { first: 0, next: 2 }));
-        assert!(!told(55, 56, Said::Next { next: 2 }));
-        assert!(!told(25, 26, Said::Since { time_ms: 9, found: None, next: 2 }));
+        assert!(!accepts(25, 26, Said::Range { first: 0, next: 0 }));
+        assert!(!accepts(25, 26, Said::Range { first: 0, next: 2 }));
+        assert!(!accepts(55, 56, Said::Next { next: 2 }));
+        assert!(!accepts(25, 26, Said::Since { time_ms: 9, found: None, next: 2 }));
     }
 
     #[test]
     fn canary_a_record_that_was_read_before_it_was_sent() {
-        assert!(!told(25, 26, Said::Hit { offset: 1 }));
+        assert!(!accepts(25, 26, Said::Hit { offset: 1 }));
         let mut history = three();
         history.seen.push(crate::history::Seen { at_ns: 29, ..seen(1, "b") });
         assert!(check(&history).is_err());
@@ -296,13 +296,13 @@ mod tests {
     #[test]
     fn canary_two_answers_disagree_on_the_time_of_an_unanswered_append() {
         let mut history = three();
-        let mut told = |called_ns, next| {
+        let mut accepts = |called_ns, next| {
             let said = Said::Range { first: 0, next };
             history.calls.push(Call { client: 5, called_ns, returned_ns: called_ns + 1, said });
             check(&history).is_ok()
         };
-        assert!(told(32, 2));
-        assert!(!told(36, 1));
+        assert!(accepts(32, 2));
+        assert!(!accepts(36, 1));
     }
 
     #[test]

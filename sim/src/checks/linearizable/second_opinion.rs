@@ -148,7 +148,7 @@ fn ours(made: &[Made], log: &Log) -> bool {
 }
 
 /// Leaves out the calls that our checker is not given.
-fn told(made: Vec<Made>) -> Vec<Made> {
+fn with_answers(made: Vec<Made>) -> Vec<Made> {
     made.into_iter().filter(|made| !matches!((&made.op, &made.ret), (Op::Read(_), Ret::Value(None)))).collect()
 }
 
@@ -157,7 +157,7 @@ fn both_find_an_order_for_a_linearizable_history() {
     let mut rng = ChaCha12Rng::seed_from_u64(1);
     for _ in 0..1_000 {
         let (made, log) = run(&mut rng);
-        let made = told(made);
+        let made = with_answers(made);
         assert!(theirs(&made, &log), "{made:#?} {log:?}");
         assert!(ours(&made, &log), "{made:#?} {log:?}");
     }
@@ -169,7 +169,7 @@ fn both_agree_on_a_history_that_was_changed() {
     let (mut refused, mut passed) = (0, 0);
     for _ in 0..4_000 {
         let (made, log) = run(&mut rng);
-        let mut made = told(made);
+        let mut made = with_answers(made);
         if made.is_empty() {
             continue;
         }

@@ -32,7 +32,7 @@ impl Row {
         self.median().is_some()
     }
 
-    pub fn told(&self) -> String {
+    pub fn summary(&self) -> String {
         let checks = self.checks.iter().cloned().collect::<Vec<_>>().join(", ");
         let left = self.faults_left.map(|left| format!("; its shrunk plan has {left} faults")).unwrap_or_default();
         match self.median() {
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(row("a", &[None, Some(1), None]).median(), None);
         assert_eq!(row("a", &[Some(7)]).median(), Some(7));
         assert_eq!(row("a", &[None]).median(), None);
-        assert!(row("a", &[None]).told().starts_with("NOT CAUGHT"));
+        assert!(row("a", &[None]).summary().starts_with("NOT CAUGHT"));
     }
 
     #[test]

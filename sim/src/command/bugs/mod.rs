@@ -65,7 +65,7 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
             _ => tree.with(&bug.patch).and_then(|()| build())?,
         };
         let measured = measure(bug, &program, args)?;
-        say!("{}", measured.told());
+        say!("{}", measured.summary());
         all_caught &= measured.is_caught() && measured.faults_left.is_none_or(|left| left <= FAULTS_MAX);
         if !args.no_matrix {
             // After each bug: an interrupted run keeps its results.

@@ -16,7 +16,7 @@ struct Reader {
     timestamps: BTreeMap<u64, i64>,
 }
 
-pub async fn follow(maker: Maker) {
+pub async fn tail(maker: Maker) {
     let mut reader = Reader { session: Session::new(&maker), maker, next: 0, timestamps: BTreeMap::new() };
     loop {
         let answered = match reader.maker.rng.random_range(0..16) {

@@ -1,9 +1,8 @@
 //! Asks a cluster how many of the sent lines it has.
 
-use super::state::State;
+use super::state::{State, Witness};
 use crate::connect::own_of;
 use seedlog_client::{ApiError, Cluster, DescribeTopicResponse, Error};
-use serde::{Deserialize, Serialize};
 
 /// Why it is unknown where to go on.
 #[derive(Debug, thiserror::Error)]
@@ -23,15 +22,6 @@ pub enum Lost {
     Outdated,
     #[error("the topic has lost records: it no longer has the offset {offset} in partition {partition} as it was")]
     WentBack { partition: u32, offset: u64 },
-}
-
-/// A record that was appended after the producer's registration. If the log has this record and does not know the
-/// producer, it has forgotten the producer. Otherwise its data directory went back to an earlier copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Witness {
-    partition: u32,
-    offset: u64,
-    append_time_ms: i64,
 }
 
 impl Witness {

@@ -1,6 +1,5 @@
 //! `FILE.seedlog`: what one run of `produce --resume` leaves for the next. All functions here block.
 
-use super::position::Witness;
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions, TryLockError};
@@ -33,6 +32,15 @@ pub struct State {
     /// Identifies the file into which the state was saved. Two copies of a state could give the same sequences to
     /// different lines, and the log would take the later line for a repeat.
     pub saved_in: String,
+}
+
+/// A record that was appended after the producer's registration. If the log has this record and does not know the
+/// producer, it has forgotten the producer. Otherwise its data directory went back to an earlier copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    pub partition: u32,
+    pub offset: u64,
+    pub append_time_ms: i64,
 }
 
 /// The file of a [`State`]. Only one process at a time has it.

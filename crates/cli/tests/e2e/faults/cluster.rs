@@ -17,7 +17,7 @@ const NAMES: [&str; NODES] = ["a", "b", "c"];
 /// How long a test waits for a condition. A node that was cut off for long under load needs the longest.
 const BOUND: Duration = Duration::from_secs(120);
 /// How often the condition is checked.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// The gRPC addresses of the nodes, by number. They change when a node moves.
@@ -275,6 +275,6 @@ pub fn eventually<T>(what: &str, mut seen: impl FnMut() -> Option<T>) -> T {
             return seen;
         }
         assert!(started.elapsed() < BOUND, "not within {BOUND:?}: {what}");
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_EVERY);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 /// Restarts one node after the other. After each restart, calls `then` with the number of restarted nodes.
 pub fn restart_all(trial: &mut Trial, then: impl Fn(&Trial, usize)) {
-    // The leader restarts last. It leads until then, and hands over once.
+    // The leader restarts last. It leads until then, and transfers the leadership once.
     let leader = trial.cluster.leader();
     for turn in 1..=NODES {
         let number = (leader + turn) % NODES;

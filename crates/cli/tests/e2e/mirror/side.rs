@@ -63,7 +63,7 @@ impl Side {
         Cluster::connect(self.addresses()).unwrap()
     }
 
-    /// The number of voters, according to the first server that answers.
+    /// The number of voters, according to the first node that answers.
     fn voters(&self) -> usize {
         let listed = |addr: &String| {
             let output = seedlog(&["cluster", "nodes", "--output", "json", "--addr", addr]).output().ok()?;
@@ -73,7 +73,7 @@ impl Side {
         self.addresses().iter().find_map(listed).unwrap_or(0)
     }
 
-    /// The leader, according to the first server that answers.
+    /// The leader, according to the first node that answers.
     fn leader(&self) -> Option<usize> {
         self.addresses().iter().find_map(|addr| {
             let output = seedlog(&["cluster", "nodes", "--output", "json", "--addr", addr]).output().ok()?;

@@ -52,7 +52,9 @@ impl Collector {
         let collector = Collector::default();
         let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
         let endpoint = format!("http://{}", incoming.local_addr().unwrap());
-        tokio::spawn(Server::builder().add_service(TraceServiceServer::new(collector.clone())).serve_with_incoming(incoming));
+        tokio::spawn(
+            Server::builder().add_service(TraceServiceServer::new(collector.clone())).serve_with_incoming(incoming),
+        );
         (collector, endpoint)
     }
 

@@ -1,7 +1,7 @@
 //! The records of one request, and the callers that wait for their results.
 
-use crate::client::Produced;
 use crate::error::{Error, Outcome};
+use crate::produced::Produced;
 use seedlog_api::v1::Record;
 use seedlog_runtime::clock::Instant;
 use seedlog_trace::Context;
@@ -132,5 +132,5 @@ pub fn not_written(last: &Error) -> Error {
     if last.outcome() == Outcome::NotWritten {
         return last.clone();
     }
-    Error::NoServer { why: format!("no server accepted the record in time; the last error was: {last}") }
+    Error::NoServer { why: format!("no node accepted the record in time; the last error was: {last}") }
 }

@@ -1,4 +1,4 @@
-//! A pipeline for tests, which play the answers of the server.
+//! A pipeline for tests, which play the answers of the node.
 
 use super::*;
 use seedlog_runtime::clock;

@@ -4,9 +4,9 @@
 //! Only then may batches get other sequences, and they get them in a new epoch, in which no late request counts.
 
 use super::batch::{Batch, Results};
-use crate::client::Produced;
 use crate::cluster::options::ProducerOptions;
 use crate::error::{Error, Outcome};
+use crate::produced::Produced;
 use seedlog_api::ApiError;
 use seedlog_records::ProducerSequence;
 use seedlog_runtime::clock::Instant;

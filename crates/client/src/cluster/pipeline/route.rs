@@ -9,7 +9,7 @@ use seedlog_records::{ProducerSequence, partition_of_key};
 use seedlog_runtime::buggify;
 use std::sync::Arc;
 
-/// The limit for a batch with several records, unless the server has a lower one.
+/// The limit for a batch with several records, unless the node has a lower one.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 
 impl Pipeline {

@@ -16,10 +16,10 @@ fn resuming(sequences: &[u32]) -> ProducerOptions {
 async fn the_missing_voters_are_reported_although_a_connection_failed_afterwards() {
     let mut bench = Bench::with("a");
     let not_ready = Error::Server(ApiError::NotReady { what: "1 of 3 voters reachable".to_owned() });
-    assert_eq!(bench.pipeline.most_telling(&LOST), LOST);
-    assert_eq!(bench.pipeline.most_telling(&not_ready), not_ready);
-    assert_eq!(bench.pipeline.most_telling(&LOST), not_ready);
-    assert_eq!(bench.pipeline.most_telling(&NO_LEADER), NO_LEADER);
+    assert_eq!(bench.pipeline.most_informative(&LOST), LOST);
+    assert_eq!(bench.pipeline.most_informative(&not_ready), not_ready);
+    assert_eq!(bench.pipeline.most_informative(&LOST), not_ready);
+    assert_eq!(bench.pipeline.most_informative(&NO_LEADER), NO_LEADER);
 }
 
 #[tokio::test]

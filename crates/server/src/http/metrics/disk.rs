@@ -6,7 +6,7 @@ use seedlog_runtime::clock;
 use std::time::Duration;
 
 /// How long a scrape waits for the file system.
-const LOOK_MAX: Duration = Duration::from_secs(1);
+const POLL_MAX: Duration = Duration::from_secs(1);
 
 pub async fn add(page: &mut Page, node: &Monitor) {
     let live_bytes = node.live_bytes();
@@ -25,7 +25,7 @@ pub async fn add(page: &mut Page, node: &Monitor) {
     let is_stalled = matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }));
     page.flag("disk_stalled", "Whether the disk has not finished a write for some seconds", is_stalled);
     // A stalled disk may not answer, and each look would wait on a thread of its own.
-    if !is_stalled && let Ok(Ok(disk)) = clock::timeout(LOOK_MAX, node.disk_use()).await {
+    if !is_stalled && let Ok(Ok(disk)) = clock::timeout(POLL_MAX, node.disk_use()).await {
         let help = "The rest of the store files: deleted records, commands, refused batches and pre-written space";
         page.bytes("dead", help, disk.bytes.saturating_sub(live_bytes));
         add_disk_use(page, disk);

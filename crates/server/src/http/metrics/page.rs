@@ -1,10 +1,6 @@
 //! [`Page`]: the metrics of one scrape, and the kinds of metrics. Only this file and `format.rs` use the Prometheus
 //! library.
 
-use super::format::Format;
-use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, header};
-use axum::response::Response;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::info::Info;
@@ -196,15 +192,6 @@ impl Page {
         let help = "Processor time of the process";
         let samples = one(MetricType::Counter, Value::Number(seconds));
         self.process.register_with_unit("process_cpu", help, Unit::Seconds, samples);
-    }
-
-    /// The page in the format that the client prefers.
-    pub fn response(self, headers: &HeaderMap) -> Response {
-        let format = Format::preferred(headers);
-        let mut response = Response::new(Body::from(format.encode(&self)));
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
-        response.headers_mut().insert(header::VARY, HeaderValue::from_static("accept"));
-        response
     }
 }
 

@@ -64,24 +64,24 @@ fn shown_name(member: &Member, status: &Status) -> String {
 }
 
 /// Adds nothing if the node does not gossip.
-pub fn add_gossip(page: &mut Page, heard: &GossipView) {
-    if heard.servers.is_empty() {
+pub fn add_gossip(page: &mut Page, view: &GossipView) {
+    if view.servers.is_empty() {
         return;
     }
-    let dropped = heard.dropped.iter().map(|(reason, count)| ((*reason).to_owned(), *count));
+    let dropped = view.dropped.iter().map(|(reason, count)| ((*reason).to_owned(), *count));
     page.counters("dropped_datagrams", "Datagrams of gossip that the node dropped", "reason", dropped.collect());
     let count = |liveness: Liveness| {
-        let servers = heard.servers.iter().filter_map(|server| server.gossip.as_ref());
+        let servers = view.servers.iter().filter_map(|server| server.gossip.as_ref());
         servers.filter(|gossip| gossip.liveness() == liveness).count() as u64
     };
     let members = [
-        ("alive", count(Liveness::Alive).saturating_sub(heard.suspects)),
-        ("suspect", heard.suspects),
+        ("alive", count(Liveness::Alive).saturating_sub(view.suspects)),
+        ("suspect", view.suspects),
         ("down", count(Liveness::Dead)),
     ];
     let members = members.map(|(state, count)| (state.to_owned(), count)).to_vec();
     let help = "Nodes that gossip knows, with this one. Those that said goodbye are left out";
     page.gauges("gossip_members", help, "state", members);
     let help = "How often this node or another one suspected a node because it did not answer";
-    page.counter("gossip_suspicions", help, heard.suspicions);
+    page.counter("gossip_suspicions", help, view.suspicions);
 }

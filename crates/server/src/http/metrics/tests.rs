@@ -151,11 +151,11 @@ fn described<'a>(text: &'a str, what: &str) -> BTreeMap<&'a str, &'a str> {
 /// Each wanted metric has a type, a help text and a sample, and there are no others.
 fn check(text: &str, wanted: &[(&str, &str)]) {
     assert_eq!(described(text, "# TYPE "), wanted.iter().copied().collect());
-    let told = described(text, "# HELP ");
+    let said = described(text, "# HELP ");
     let samples = text.lines().filter(|line| !line.starts_with('#'));
     let samples: BTreeSet<&str> = samples.filter_map(|line| line.split([' ', '{']).next()).collect();
     for (name, kind) in wanted {
-        assert!(told.get(name).is_some_and(|told| told.len() > 10), "{name}: {told:?}");
+        assert!(said.get(name).is_some_and(|said| said.len() > 10), "{name}: {said:?}");
         let sample = match *kind {
             "counter" => format!("{name}_total"),
             "info" => format!("{name}_info"),

@@ -1,0 +1,36 @@
+//! [`Options`]: how a client connects, how long it waits, and how it sends.
+
+use seedlog_records::Compression;
+use seedlog_runtime::rpc::Dialer;
+use std::time::Duration;
+
+/// Options of a [`Client`](crate::Client).
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// How to connect: without TLS by default.
+    pub dialer: Dialer,
+    /// How long the node may take to answer a call. In a produce stream: how long after the previous answer.
+    pub response_timeout: Duration,
+    /// Maximum number of unanswered requests in a produce stream. They are kept in memory until they are sent.
+    pub in_flight_max: usize,
+    /// A produce stream goes on after a request that failed. Otherwise the stream ends there, and the node appends no
+    /// later request: the log then has a prefix of the requests.
+    pub continue_on_error: bool,
+    /// The codec for produced records. The log stores and serves them compressed.
+    pub compression: Compression,
+    /// A message of a [`Tail`](crate::Tail) ends with the batch in which it reaches this number of records.
+    pub tail_records_max: u32,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            dialer: Dialer::default(),
+            response_timeout: Duration::from_secs(10),
+            in_flight_max: 128,
+            continue_on_error: true,
+            compression: Compression::None,
+            tail_records_max: 1024,
+        }
+    }
+}

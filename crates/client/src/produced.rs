@@ -1,0 +1,39 @@
+//! The request and the response of a produce call, alone or in a stream.
+
+use crate::error::Error;
+use prost::Message as _;
+use seedlog_api::v1::{ProduceRequest, ProduceResponse};
+use seedlog_runtime::rpc::{MESSAGE_BYTES_MAX, wire};
+
+/// The offsets of produced records: `first_offset..first_offset + count`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Produced {
+    pub first_offset: u64,
+    pub count: u32,
+    /// The log already had the records: the same producer sent them before with the same sequence.
+    pub repeated: bool,
+    pub partition: u32,
+    pub topic_id: u32,
+}
+
+/// Encodes the request, unless it is too large to be sent.
+pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Error> {
+    let bytes = request.encoded_len();
+    if bytes > MESSAGE_BYTES_MAX {
+        return Err(Error::RequestTooLarge { bytes, max: MESSAGE_BYTES_MAX });
+    }
+    Ok(wire(request)?)
+}
+
+pub(crate) fn produced(answer: ProduceResponse) -> Result<Produced, Error> {
+    match answer.error {
+        Some(error) => Err(error.into()),
+        None => Ok(Produced {
+            first_offset: answer.offset,
+            count: answer.count,
+            repeated: answer.repeated,
+            partition: answer.partition,
+            topic_id: answer.topic_id,
+        }),
+    }
+}

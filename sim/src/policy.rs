@@ -1,0 +1,38 @@
+//! The files of the access control list on each machine.
+
+use seedlog_auth::{Acl, Files, MODEL};
+use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
+use std::path::Path;
+use std::sync::Arc;
+
+const POLICY: &str = "p, client, *, produce\np, client, *, consume\np, client, *, admin\np, guest, *, consume\np, server, *, peer\n\
+     p, tenant, orders, produce\np, tenant, orders, consume\np, tenant, orders, admin\n";
+
+/// The disk with a machine's configuration. It has no faults.
+#[derive(Clone)]
+pub struct PolicyDisk(SimDisk);
+
+impl PolicyDisk {
+    pub fn new(seed: u64) -> PolicyDisk {
+        let disk = PolicyDisk(SimDisk::new(seed));
+        disk.write("/model.conf", MODEL);
+        disk.write("/policy.csv", POLICY);
+        disk
+    }
+
+    /// Writes another policy that allows the same.
+    pub fn replace(&self, number: u32) {
+        self.write("/new", &format!("{POLICY}p, client-{number}, *, consume\n"));
+        self.0.rename("/new".as_ref(), "/policy.csv".as_ref()).expect("the disk has no faults");
+    }
+
+    fn write(&self, path: &str, text: &str) {
+        let file = self.0.open(Path::new(path), OpenMode::CreateNew).expect("the disk has no faults");
+        file.write_all_at(text.as_bytes(), 0).expect("the disk has no faults");
+    }
+
+    pub async fn acl(&self) -> Acl {
+        let files = Files { model: "/model.conf".into(), policy: "/policy.csv".into() };
+        Acl::open(Arc::new(self.0.clone()), files).await.expect("a valid policy")
+    }
+}
