@@ -1,5 +1,7 @@
-//! [`ApiError`]: all errors of the API, and their gRPC statuses.
+//! [`ApiError`]: all errors of the API, each with its reason, its gRPC code and its HTTP status. A test compares them
+//! with the tables in docs/clients.md.
 
+use crate::declare::{Fact, Field, errors};
 use crate::details::{Any, Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
 use crate::v1::StreamError;
 use bytes::Bytes;
@@ -11,116 +13,115 @@ use tonic::{Code, Status};
 /// When a client should try again after [`ApiError::NoLeader`]: about the time of an election.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ApiError {
+errors! {
     #[error("offset {asked} is out of range: {}", valid_offsets(*first, *next))]
-    OffsetOutOfRange { asked: u64, first: u64, next: u64 },
+    OffsetOutOfRange { asked: u64, first: u64, next: u64 } = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
     #[error("record {index} has {bytes} bytes, the limit is {max}")]
-    RecordTooLarge { index: usize, bytes: usize, max: usize },
+    RecordTooLarge { index: usize, bytes: usize, max: usize } = "RECORD_TOO_LARGE", InvalidArgument, 413;
     #[error("the batch has {bytes} bytes, the limit is {max}")]
-    BatchTooLarge { bytes: usize, max: usize },
+    BatchTooLarge { bytes: usize, max: usize } = "BATCH_TOO_LARGE", InvalidArgument, 413;
     #[error("nothing to produce: neither record nor records is set")]
-    EmptyRequest,
+    EmptyRequest = "EMPTY_REQUEST", InvalidArgument, 400;
     #[error("both record and records are set: set one of them")]
-    RecordAndRecords,
+    RecordAndRecords = "RECORD_AND_RECORDS", InvalidArgument, 400;
     /// A request that cannot be decoded or makes no sense.
     #[error("{what}")]
-    Malformed { what: String },
+    Malformed { what: String } = "MALFORMED", InvalidArgument, 400;
     /// `similar` is the name of a topic that the caller may use.
     #[error("there is no topic {name:?}{}", similar.as_ref().map_or(String::new(), |it| format!("; did you mean {it:?}?")))]
-    UnknownTopic { name: String, similar: Option<String> },
+    UnknownTopic { name: String, similar: Option<String> } = "UNKNOWN_TOPIC", NotFound, 404;
     /// The topic that the caller used before is gone. Another topic may have its name.
     #[error("the topic {name:?} was deleted")]
-    TopicDeleted { name: String },
+    TopicDeleted { name: String } = "TOPIC_DELETED", NotFound, 404;
     #[error("the topic {name:?} exists already")]
-    TopicExists { name: String },
+    TopicExists { name: String } = "TOPIC_EXISTS", AlreadyExists, 409;
     #[error("the topic {name:?} has no partition {partition}: its last partition is {}", partitions.saturating_sub(1))]
-    UnknownPartition { name: String, partition: u32, partitions: u32 },
+    UnknownPartition { name: String, partition: u32, partitions: u32 } = "UNKNOWN_PARTITION", NotFound, 404;
     #[error("the topic {name:?} has {partitions} partitions: name one of them")]
-    PartitionRequired { name: String, partitions: u32 },
+    PartitionRequired { name: String, partitions: u32 } = "PARTITION_REQUIRED", InvalidArgument, 400;
     /// The log refused to create, change or delete a topic. `what` names the value and the limit.
     #[error("{what}")]
-    TopicRefused { what: String },
+    TopicRefused { what: String } = "TOPIC_REFUSED", FailedPrecondition, 412;
     #[error("only a mirror writes the topic {name:?}; `seedlog topic set {name} --writable` ends this")]
-    Mirrored { name: String },
+    Mirrored { name: String } = "MIRRORED", FailedPrecondition, 412;
     #[error("the topic {name:?} is writable, so no mirror may write it")]
-    NotMirrored { name: String },
+    NotMirrored { name: String } = "NOT_MIRRORED", FailedPrecondition, 412;
     #[error("there is no group {name:?}")]
-    UnknownGroup { name: String },
+    UnknownGroup { name: String } = "UNKNOWN_GROUP", NotFound, 404;
     /// The group has members, or would exceed a limit. `what` names the value and the limit.
     #[error("the group {name:?} refuses this: {what}")]
-    GroupRefused { name: String, what: String },
+    GroupRefused { name: String, what: String } = "GROUP_REFUSED", FailedPrecondition, 412;
     /// The group has gone on without the member that sent the commit.
     #[error("the group {name:?} refuses the commit: {what}")]
-    StaleMember { name: String, what: String },
+    StaleMember { name: String, what: String } = "STALE_MEMBER", Aborted, 409;
     #[error("expected offset {expected}, the next offset is {next}")]
-    ExpectedOffset { expected: u64, next: u64 },
+    ExpectedOffset { expected: u64, next: u64 } = "EXPECTED_OFFSET", Aborted, 409;
     #[error("{}", fenced(*given, *current))]
-    Fenced { given: Option<u64>, current: u64 },
+    Fenced { given: Option<u64>, current: u64 } = "FENCED", FailedPrecondition, 412;
     #[error("sequence {sequence} is too old: sequence {expected} is next")]
-    SequenceTooOld { sequence: u64, expected: u64 },
+    SequenceTooOld { sequence: u64, expected: u64 } = "SEQUENCE_TOO_OLD", FailedPrecondition, 412;
     #[error("sequence {sequence} leaves a gap: sequence {expected} is next")]
-    SequenceGap { sequence: u64, expected: u64 },
+    SequenceGap { sequence: u64, expected: u64 } = "SEQUENCE_GAP", FailedPrecondition, 412;
     #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
-    EpochTooOld { epoch: u64, current: u64 },
+    EpochTooOld { epoch: u64, current: u64 } = "EPOCH_TOO_OLD", FailedPrecondition, 412;
     /// Nothing was appended now. The log may have the records from an earlier try.
     #[error(
         "the log does not know the producer {id}: this cluster did not register it, or newer producers have taken \
          its place. The log remembers about 20,000 pairs of producer and partition"
     )]
-    ProducerForgotten { id: u64 },
+    ProducerForgotten { id: u64 } = "PRODUCER_FORGOTTEN", FailedPrecondition, 412;
     /// Nothing was written.
     #[error("no leader at the moment, try again")]
-    NoLeader,
+    NoLeader = "NO_LEADER", Unavailable, 503;
     /// The node reaches no majority of the voters, was removed from the cluster, or has a stalled disk or no memory for
     /// the request. Nothing was written.
     #[error("this node is not ready: {what}")]
-    NotReady { what: String },
+    NotReady { what: String } = "NOT_READY", Unavailable, 503;
     /// The call names another cluster than the node's. Offsets and producers of one cluster mean nothing in another
     /// one, also if that one was restored from a backup. Nothing was read or written.
-    #[error("another cluster answers: this node belongs to {found}, and the expected cluster is {expected}")]
-    OtherCluster { expected: String, found: String },
+    #[error("another cluster answers: this node belongs to {cluster}, and the expected cluster is {expected_cluster}")]
+    OtherCluster { expected_cluster: String, cluster: String } = "OTHER_CLUSTER", FailedPrecondition, 412;
     /// The node does not serve yet. Nothing was written.
     #[error("this node does not serve yet: {what}")]
-    Starting { what: String },
+    Starting { what: String } = "STARTING", Unavailable, 503;
     /// The requested records are damaged on this node, which is repairing them. Other nodes have them.
     #[error("this node is repairing its log; try another one: {what}")]
-    BeingRepaired { what: String },
+    BeingRepaired { what: String } = "BEING_REPAIRED", Unavailable, 503;
     /// The node is stopping. Nothing was written.
     #[error("this node is shutting down; try another one")]
-    ShuttingDown,
+    ShuttingDown = "SHUTTING_DOWN", Unavailable, 503;
     /// The node lost track of the request while it was under way: it may have been written, may be written later, or
     /// never.
     #[error("the outcome is unknown: the request may or may not have been written")]
-    OutcomeUnknown,
+    OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, 503;
     /// Nothing was written.
     #[error(
         "the disk is full: the request needs {wanted_bytes} bytes, {free_bytes} are free, and {reserve_bytes} must stay free"
     )]
-    DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 },
+    DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 } = "DISK_FULL", ResourceExhausted, 507;
     /// The text does not have the form of a node's id.
     #[error("{id:?} is not a node id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
-    BadServerId { id: String },
+    BadServerId { id: String } = "BAD_SERVER_ID", InvalidArgument, 400;
     #[error("there is no node {id} in this cluster")]
-    UnknownServer { id: String },
-    #[error("server {id} is not a voter, so it cannot lead")]
-    NotAVoter { id: String },
-    #[error("server {id} is the only voter; add another voter first")]
-    LastVoter { id: String },
+    UnknownServer { id: String } = "UNKNOWN_SERVER", NotFound, 404;
+    #[error("node {id} is not a voter, so it cannot lead")]
+    NotAVoter { id: String } = "NOT_A_VOTER", FailedPrecondition, 412;
+    #[error("node {id} is the only voter; add another voter first")]
+    LastVoter { id: String } = "LAST_VOTER", FailedPrecondition, 412;
     #[error("another change of the membership is under way; try again later")]
-    ChangeInProgress,
+    ChangeInProgress = "CHANGE_IN_PROGRESS", FailedPrecondition, 412;
     /// `what` is the leader's reason. The voters have not changed. After a refused replacement, the new node may be a
     /// learner.
     #[error("the change of the membership was refused: {what}")]
-    ChangeRefused { what: String },
-    /// The call needs a client certificate.
+    ChangeRefused { what: String } = "CHANGE_REFUSED", FailedPrecondition, 412;
+    /// The call needs a client certificate. The HTTP status 401 would ask for a password.
     #[error("the call needs TLS and a certificate that the CA of the clients has signed")]
-    Unauthenticated,
+    Unauthenticated = "UNAUTHENTICATED", Unauthenticated, 403;
     /// `what` names the caller and the action.
     #[error("{what}")]
-    PermissionDenied { what: String },
+    PermissionDenied { what: String } = "PERMISSION_DENIED", PermissionDenied, 403;
     #[error("internal error: {what}")]
-    Internal { what: String },
+    Internal { what: String } = "INTERNAL", Internal, 500;
 }
 
 fn fenced(given: Option<u64>, current: u64) -> String {
@@ -159,197 +160,9 @@ impl ApiError {
         )
     }
 
-    pub fn code(&self) -> Code {
-        use ApiError::*;
-        match self {
-            OffsetOutOfRange { .. } => Code::OutOfRange,
-            RecordTooLarge { .. } | BatchTooLarge { .. } | EmptyRequest | RecordAndRecords | Malformed { .. } => {
-                Code::InvalidArgument
-            }
-            BadServerId { .. } => Code::InvalidArgument,
-            PartitionRequired { .. } => Code::InvalidArgument,
-            UnknownTopic { .. } | TopicDeleted { .. } | UnknownPartition { .. } | UnknownServer { .. } => {
-                Code::NotFound
-            }
-            TopicExists { .. } => Code::AlreadyExists,
-            UnknownGroup { .. } => Code::NotFound,
-            GroupRefused { .. } => Code::FailedPrecondition,
-            StaleMember { .. } => Code::Aborted,
-            TopicRefused { .. } | Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => Code::FailedPrecondition,
-            ExpectedOffset { .. } => Code::Aborted,
-            Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => Code::FailedPrecondition,
-            ProducerForgotten { .. } | OtherCluster { .. } => Code::FailedPrecondition,
-            NotAVoter { .. } | LastVoter { .. } | ChangeInProgress | ChangeRefused { .. } => Code::FailedPrecondition,
-            NoLeader | NotReady { .. } | Starting { .. } | BeingRepaired { .. } | ShuttingDown | OutcomeUnknown => {
-                Code::Unavailable
-            }
-            DiskFull { .. } => Code::ResourceExhausted,
-            Unauthenticated => Code::Unauthenticated,
-            PermissionDenied { .. } => Code::PermissionDenied,
-            Internal { .. } => Code::Internal,
-        }
-    }
-
-    /// The name of the error, as it is sent, such as `NO_LEADER`.
-    pub fn reason(&self) -> &'static str {
-        self.named().0
-    }
-
     fn info(&self) -> ErrorInfo {
-        let (reason, facts) = self.named();
-        let metadata = facts.into_iter().map(|(name, fact)| (name.to_owned(), fact)).collect();
-        ErrorInfo { reason: reason.to_owned(), domain: DOMAIN.to_owned(), metadata }
-    }
-
-    /// The name of the variant and its fields, as they are sent.
-    fn named(&self) -> (&'static str, Vec<(&'static str, String)>) {
-        use ApiError::*;
-        match self {
-            OffsetOutOfRange { asked, first, next } => (
-                "OFFSET_OUT_OF_RANGE",
-                vec![("asked", asked.to_string()), ("first", first.to_string()), ("next", next.to_string())],
-            ),
-            RecordTooLarge { index, bytes, max } => (
-                "RECORD_TOO_LARGE",
-                vec![("index", index.to_string()), ("bytes", bytes.to_string()), ("max", max.to_string())],
-            ),
-            BatchTooLarge { bytes, max } => {
-                ("BATCH_TOO_LARGE", vec![("bytes", bytes.to_string()), ("max", max.to_string())])
-            }
-            EmptyRequest => ("EMPTY_REQUEST", vec![]),
-            RecordAndRecords => ("RECORD_AND_RECORDS", vec![]),
-            Malformed { what } => ("MALFORMED", vec![("what", what.clone())]),
-            UnknownTopic { name, similar } => {
-                let similar = similar.clone().map(|similar| ("similar", similar));
-                ("UNKNOWN_TOPIC", similar.into_iter().chain([("name", name.clone())]).collect())
-            }
-            TopicDeleted { name } => ("TOPIC_DELETED", vec![("name", name.clone())]),
-            TopicExists { name } => ("TOPIC_EXISTS", vec![("name", name.clone())]),
-            UnknownPartition { name, partition, partitions } => (
-                "UNKNOWN_PARTITION",
-                vec![
-                    ("name", name.clone()),
-                    ("partition", partition.to_string()),
-                    ("partitions", partitions.to_string()),
-                ],
-            ),
-            PartitionRequired { name, partitions } => {
-                ("PARTITION_REQUIRED", vec![("name", name.clone()), ("partitions", partitions.to_string())])
-            }
-            TopicRefused { what } => ("TOPIC_REFUSED", vec![("what", what.clone())]),
-            UnknownGroup { name } => ("UNKNOWN_GROUP", vec![("name", name.clone())]),
-            GroupRefused { name, what } => ("GROUP_REFUSED", vec![("name", name.clone()), ("what", what.clone())]),
-            StaleMember { name, what } => ("STALE_MEMBER", vec![("name", name.clone()), ("what", what.clone())]),
-            Mirrored { name } => ("MIRRORED", vec![("name", name.clone())]),
-            NotMirrored { name } => ("NOT_MIRRORED", vec![("name", name.clone())]),
-            EpochTooOld { epoch, current } => {
-                ("EPOCH_TOO_OLD", vec![("epoch", epoch.to_string()), ("current", current.to_string())])
-            }
-            ProducerForgotten { id } => ("PRODUCER_FORGOTTEN", vec![("id", id.to_string())]),
-            ExpectedOffset { expected, next } => {
-                ("EXPECTED_OFFSET", vec![("expected", expected.to_string()), ("next", next.to_string())])
-            }
-            Fenced { given, current } => {
-                let given = given.map(|given| ("given", given.to_string()));
-                ("FENCED", given.into_iter().chain([("current", current.to_string())]).collect())
-            }
-            SequenceTooOld { sequence, expected } => {
-                ("SEQUENCE_TOO_OLD", vec![("sequence", sequence.to_string()), ("expected", expected.to_string())])
-            }
-            SequenceGap { sequence, expected } => {
-                ("SEQUENCE_GAP", vec![("sequence", sequence.to_string()), ("expected", expected.to_string())])
-            }
-            OtherCluster { expected, found } => {
-                ("OTHER_CLUSTER", vec![("expected_cluster", expected.clone()), ("cluster", found.clone())])
-            }
-            NoLeader => ("NO_LEADER", vec![]),
-            NotReady { what } => ("NOT_READY", vec![("what", what.clone())]),
-            Starting { what } => ("STARTING", vec![("what", what.clone())]),
-            BeingRepaired { what } => ("BEING_REPAIRED", vec![("what", what.clone())]),
-            ShuttingDown => ("SHUTTING_DOWN", vec![]),
-            OutcomeUnknown => ("OUTCOME_UNKNOWN", vec![]),
-            DiskFull { wanted_bytes, free_bytes, reserve_bytes } => (
-                "DISK_FULL",
-                vec![
-                    ("wanted_bytes", wanted_bytes.to_string()),
-                    ("free_bytes", free_bytes.to_string()),
-                    ("reserve_bytes", reserve_bytes.to_string()),
-                ],
-            ),
-            BadServerId { id } => ("BAD_SERVER_ID", vec![("id", id.clone())]),
-            UnknownServer { id } => ("UNKNOWN_SERVER", vec![("id", id.clone())]),
-            NotAVoter { id } => ("NOT_A_VOTER", vec![("id", id.clone())]),
-            LastVoter { id } => ("LAST_VOTER", vec![("id", id.clone())]),
-            ChangeInProgress => ("CHANGE_IN_PROGRESS", vec![]),
-            ChangeRefused { what } => ("CHANGE_REFUSED", vec![("what", what.clone())]),
-            Unauthenticated => ("UNAUTHENTICATED", vec![]),
-            PermissionDenied { what } => ("PERMISSION_DENIED", vec![("what", what.clone())]),
-            Internal { what } => ("INTERNAL", vec![("what", what.clone())]),
-        }
-    }
-
-    fn from_info(info: ErrorInfo) -> Option<ApiError> {
-        use ApiError::*;
-        if info.domain != DOMAIN {
-            return None;
-        }
-        let text = |name: &str| info.metadata.get(name).cloned();
-        let number = |name: &str| -> Option<u64> { info.metadata.get(name)?.parse().ok() };
-        let count = |name: &str| -> Option<u32> { info.metadata.get(name)?.parse().ok() };
-        let size = |name: &str| -> Option<usize> { info.metadata.get(name)?.parse().ok() };
-        Some(match info.reason.as_str() {
-            "OFFSET_OUT_OF_RANGE" => {
-                OffsetOutOfRange { asked: number("asked")?, first: number("first")?, next: number("next")? }
-            }
-            "RECORD_TOO_LARGE" => RecordTooLarge { index: size("index")?, bytes: size("bytes")?, max: size("max")? },
-            "BATCH_TOO_LARGE" => BatchTooLarge { bytes: size("bytes")?, max: size("max")? },
-            "EMPTY_REQUEST" => EmptyRequest,
-            "RECORD_AND_RECORDS" => RecordAndRecords,
-            "MALFORMED" => Malformed { what: text("what")? },
-            "UNKNOWN_TOPIC" => UnknownTopic { name: text("name")?, similar: text("similar") },
-            "TOPIC_DELETED" => TopicDeleted { name: text("name")? },
-            "TOPIC_EXISTS" => TopicExists { name: text("name")? },
-            "UNKNOWN_PARTITION" => UnknownPartition {
-                name: text("name")?,
-                partition: count("partition")?,
-                partitions: count("partitions")?,
-            },
-            "PARTITION_REQUIRED" => PartitionRequired { name: text("name")?, partitions: count("partitions")? },
-            "TOPIC_REFUSED" => TopicRefused { what: text("what")? },
-            "MIRRORED" => Mirrored { name: text("name")? },
-            "NOT_MIRRORED" => NotMirrored { name: text("name")? },
-            "EPOCH_TOO_OLD" => EpochTooOld { epoch: number("epoch")?, current: number("current")? },
-            "PRODUCER_FORGOTTEN" => ProducerForgotten { id: number("id")? },
-            "EXPECTED_OFFSET" => ExpectedOffset { expected: number("expected")?, next: number("next")? },
-            "FENCED" => Fenced { given: number("given"), current: number("current")? },
-            "SEQUENCE_TOO_OLD" => SequenceTooOld { sequence: number("sequence")?, expected: number("expected")? },
-            "SEQUENCE_GAP" => SequenceGap { sequence: number("sequence")?, expected: number("expected")? },
-            "OTHER_CLUSTER" => OtherCluster { expected: text("expected_cluster")?, found: text("cluster")? },
-            "NO_LEADER" => NoLeader,
-            "NOT_READY" => NotReady { what: text("what")? },
-            "STARTING" => Starting { what: text("what")? },
-            "BEING_REPAIRED" => BeingRepaired { what: text("what")? },
-            "SHUTTING_DOWN" => ShuttingDown,
-            "OUTCOME_UNKNOWN" => OutcomeUnknown,
-            "DISK_FULL" => DiskFull {
-                wanted_bytes: number("wanted_bytes")?,
-                free_bytes: number("free_bytes")?,
-                reserve_bytes: number("reserve_bytes")?,
-            },
-            "UNKNOWN_GROUP" => UnknownGroup { name: text("name")? },
-            "GROUP_REFUSED" => GroupRefused { name: text("name")?, what: text("what")? },
-            "STALE_MEMBER" => StaleMember { name: text("name")?, what: text("what")? },
-            "BAD_SERVER_ID" => BadServerId { id: text("id")? },
-            "UNKNOWN_SERVER" => UnknownServer { id: text("id")? },
-            "NOT_A_VOTER" => NotAVoter { id: text("id")? },
-            "LAST_VOTER" => LastVoter { id: text("id")? },
-            "CHANGE_IN_PROGRESS" => ChangeInProgress,
-            "CHANGE_REFUSED" => ChangeRefused { what: text("what")? },
-            "UNAUTHENTICATED" => Unauthenticated,
-            "PERMISSION_DENIED" => PermissionDenied { what: text("what")? },
-            "INTERNAL" => Internal { what: text("what")? },
-            _ => return None,
-        })
+        let metadata = self.facts().into_iter().map(|(name, fact)| (name.to_owned(), fact.to_string())).collect();
+        ErrorInfo { reason: self.reason().to_owned(), domain: DOMAIN.to_owned(), metadata }
     }
 
     /// The details of the error: a serialized google.rpc.Status.
@@ -374,10 +187,11 @@ impl ApiError {
 
     fn from_details(details: &[u8]) -> Option<ApiError> {
         let status = RpcStatus::decode(details).ok()?;
-        ApiError::from_info(ErrorInfo::find(&status.details)?)
+        let info = ErrorInfo::find(&status.details).filter(|info| info.domain == DOMAIN)?;
+        ApiError::from_facts(&info.reason, &info.metadata)
     }
 
-    /// The error behind a status. None if the status does not come from a seedlog server, or comes from a newer one.
+    /// The error behind a status. None if the status does not come from a seedlog node, or comes from a newer one.
     pub fn from_status(status: &Status) -> Option<ApiError> {
         ApiError::from_details(status.details())
     }
@@ -399,86 +213,15 @@ impl From<ApiError> for Status {
     }
 }
 
-/// The reason and all fields by name, as HTTP/JSON shows them next to the message.
-impl ApiError {
-    pub fn reason_and_facts(&self) -> (String, BTreeMap<String, String>) {
-        let info = self.info();
-        (info.reason, info.metadata)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// One error of each variant. A new variant does not compile until it is added here.
-    fn all() -> Vec<ApiError> {
-        use ApiError::*;
-        let all = vec![
-            OffsetOutOfRange { asked: 9, first: 2, next: 7 },
-            RecordTooLarge { index: 3, bytes: 1_048_577, max: 1_048_576 },
-            BatchTooLarge { bytes: 5, max: 4 },
-            EmptyRequest,
-            RecordAndRecords,
-            Malformed { what: "bad base64 at byte 7".into() },
-            UnknownTopic { name: "order".into(), similar: Some("orders".into()) },
-            UnknownTopic { name: "order".into(), similar: None },
-            TopicDeleted { name: "orders".into() },
-            TopicExists { name: "orders".into() },
-            UnknownPartition { name: "orders".into(), partition: 4, partitions: 3 },
-            PartitionRequired { name: "orders".into(), partitions: 3 },
-            TopicRefused { what: "too many".into() },
-            Mirrored { name: "orders".into() },
-            NotMirrored { name: "orders".into() },
-            UnknownGroup { name: "workers".into() },
-            GroupRefused { name: "workers".into(), what: "too many".into() },
-            StaleMember { name: "workers".into(), what: "too late".into() },
-            EpochTooOld { epoch: 1, current: 2 },
-            ExpectedOffset { expected: 4, next: 7 },
-            Fenced { given: Some(3), current: 5 },
-            Fenced { given: None, current: 5 },
-            SequenceTooOld { sequence: 1, expected: 9 },
-            SequenceGap { sequence: 12, expected: 9 },
-            ProducerForgotten { id: 3 },
-            OtherCluster { expected: "0a".into(), found: "0b".into() },
-            NoLeader,
-            NotReady { what: "1 of 3 voters reachable: node-2, node-3 are not".into() },
-            Starting { what: "it waits for a cluster".into() },
-            BeingRepaired { what: "a payload fails its checksum at byte 104".into() },
-            ShuttingDown,
-            OutcomeUnknown,
-            DiskFull { wanted_bytes: 9, free_bytes: 5, reserve_bytes: 67_108_864 },
-            BadServerId { id: "node-1".into() },
-            UnknownServer { id: "0000000000000001".into() },
-            NotAVoter { id: "0000000000000001".into() },
-            LastVoter { id: "0000000000000001".into() },
-            ChangeInProgress,
-            ChangeRefused { what: "node 0000000000000002 was faster, and leads now".into() },
-            Unauthenticated,
-            PermissionDenied { what: "no".into() },
-            Internal { what: "impossible".into() },
-        ];
-        for error in &all {
-            match error {
-                OffsetOutOfRange { .. } | RecordTooLarge { .. } | BatchTooLarge { .. } | EmptyRequest => {}
-                RecordAndRecords | Malformed { .. } | UnknownTopic { .. } | TopicDeleted { .. } => {}
-                TopicExists { .. } | UnknownPartition { .. } | PartitionRequired { .. } | TopicRefused { .. } => {}
-                Mirrored { .. } | NotMirrored { .. } | EpochTooOld { .. } => {}
-                ExpectedOffset { .. } | Fenced { .. } | SequenceTooOld { .. } | SequenceGap { .. } => {}
-                ProducerForgotten { .. } | OtherCluster { .. } => {}
-                UnknownGroup { .. } | GroupRefused { .. } | StaleMember { .. } => {}
-                Unauthenticated | PermissionDenied { .. } => {}
-                NoLeader | Starting { .. } | ShuttingDown | OutcomeUnknown | DiskFull { .. } | Internal { .. } => {}
-                BadServerId { .. } | UnknownServer { .. } | NotAVoter { .. } | LastVoter { .. } => {}
-                ChangeInProgress | ChangeRefused { .. } | BeingRepaired { .. } | NotReady { .. } => {}
-            }
-        }
-        all
-    }
-
     #[test]
     fn every_error_comes_back_from_its_status_with_its_facts() {
-        for error in all() {
+        let without_options =
+            [ApiError::UnknownTopic { name: "a".into(), similar: None }, ApiError::Fenced { given: None, current: 5 }];
+        for error in ApiError::examples().into_iter().chain(without_options) {
             let status = Status::from(error.clone());
             assert_eq!(ApiError::from_status(&status), Some(error.clone()));
             assert_eq!((status.code(), status.message()), (error.code(), error.to_string().as_str()));

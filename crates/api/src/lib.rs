@@ -3,10 +3,12 @@
 
 #[cfg(not(madsim))]
 mod codec;
+mod declare;
 mod details;
 mod error;
 mod record;
 
+pub use declare::Fact;
 pub use error::ApiError;
 
 /// The metadata key with which a follower names the leader in its answers: `ID@HOST:PORT`.

@@ -52,7 +52,9 @@ pub async fn run(
             let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
             Failure::new(format!("{what}: {error}"))
         })?,
-        () = signals.next() => print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost"),
+        () = signals.next() => {
+            print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost");
+        }
         () = clock::sleep(STOP_MAX) => {
             let advice = "its disk may hang. Acknowledged records are safe";
             return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));

@@ -67,7 +67,7 @@ impl Service {
         let id = servers::shown_id(node_id);
         let known = self.gossip_servers().into_iter().find(|known| known.id == id);
         let is_member = self.monitor().status().members.iter().any(|member| member.node_id == node_id);
-        let refused = |what: String| ApiError::ChangeRefused { what: format!("server {id} {what}") };
+        let refused = |what: String| ApiError::ChangeRefused { what: format!("node {id} {what}") };
         let is_alive = |known: &Server| known.gossip.as_ref().is_some_and(|it| it.liveness() == Liveness::Alive);
         match known {
             Some(known) if !is_alive(&known) => Err(refused("is not alive".to_owned())),

@@ -157,7 +157,10 @@ impl Service {
     /// If the caller expects another cluster.
     pub(crate) fn check_cluster(&self) -> Result<(), ApiError> {
         let Some(expected) = &self.other_cluster else { return Ok(()) };
-        Err(ApiError::OtherCluster { expected: expected.to_string(), found: format!("{:032x}", self.cluster_id()) })
+        Err(ApiError::OtherCluster {
+            expected_cluster: expected.to_string(),
+            cluster: format!("{:032x}", self.cluster_id()),
+        })
     }
 
     /// The addresses of the nodes for this caller of gRPC, if it comes from outside.

@@ -6,7 +6,7 @@ use crate::call::{Failed, code_name};
 use crate::limits::MESSAGE_BYTES_MAX;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use seedlog_api::ApiError;
+use seedlog_api::{ApiError, Fact};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
@@ -88,7 +88,7 @@ fn meaning(path: &str, allow: &str) -> String {
 impl Failure {
     pub fn status(&self) -> StatusCode {
         match self {
-            Failure::Api(error) => status_of(error),
+            Failure::Api(error) => StatusCode::from_u16(error.http_status()).expect("a test checks all"),
             Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => StatusCode::BAD_REQUEST,
             Failure::BodyBroken { .. } | Failure::BodyUnasked { .. } => StatusCode::BAD_REQUEST,
             Failure::OtherHistory { .. } => StatusCode::PRECONDITION_FAILED,
@@ -204,54 +204,30 @@ impl Failed for Failure {
     }
 }
 
-fn status_of(error: &ApiError) -> StatusCode {
-    match error {
-        ApiError::OffsetOutOfRange { .. } | ApiError::UnknownPartition { .. } => StatusCode::NOT_FOUND,
-        ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } => StatusCode::NOT_FOUND,
-        ApiError::UnknownServer { .. } | ApiError::UnknownGroup { .. } => StatusCode::NOT_FOUND,
-        ApiError::GroupRefused { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::StaleMember { .. } => StatusCode::CONFLICT,
-        ApiError::BadServerId { .. } | ApiError::PartitionRequired { .. } => StatusCode::BAD_REQUEST,
-        ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-        ApiError::EmptyRequest | ApiError::RecordAndRecords | ApiError::Malformed { .. } => StatusCode::BAD_REQUEST,
-        ApiError::ExpectedOffset { .. } | ApiError::TopicExists { .. } => StatusCode::CONFLICT,
-        ApiError::TopicRefused { .. } | ApiError::EpochTooOld { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::Mirrored { .. } | ApiError::NotMirrored { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::Fenced { .. } | ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. } => {
-            StatusCode::PRECONDITION_FAILED
-        }
-        ApiError::ProducerForgotten { .. } | ApiError::OtherCluster { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::NotAVoter { .. } | ApiError::LastVoter { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::ChangeInProgress | ApiError::ChangeRefused { .. } => StatusCode::PRECONDITION_FAILED,
-        ApiError::NoLeader | ApiError::NotReady { .. } | ApiError::Starting { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        ApiError::BeingRepaired { .. } | ApiError::ShuttingDown | ApiError::OutcomeUnknown => {
-            StatusCode::SERVICE_UNAVAILABLE
-        }
-        ApiError::DiskFull { .. } => StatusCode::INSUFFICIENT_STORAGE,
-        // 401 would ask for a password.
-        ApiError::Unauthenticated | ApiError::PermissionDenied { .. } => StatusCode::FORBIDDEN,
-        ApiError::Internal { .. } => StatusCode::INTERNAL_SERVER_ERROR,
-    }
-}
-
-/// The error's own fields, with numbers as JSON numbers.
+/// The reason and the error's own fields.
 fn facts_of(error: &ApiError) -> Map<String, Value> {
-    let (reason, facts) = error.reason_and_facts();
-    let mut map = Map::new();
-    map.insert("reason".to_owned(), Value::from(reason));
-    for (name, fact) in facts {
-        // A name and an id stay strings even if they consist of digits.
-        let is_text = matches!(name.as_str(), "id" | "name" | "what" | "similar" | "cluster" | "expected_cluster");
-        let number = fact.parse::<u64>().ok().filter(|_| !is_text);
-        map.insert(name, number.map_or_else(|| Value::from(fact), Value::from));
-    }
-    map
+    let facts = error.facts().into_iter().map(|(name, fact)| match fact {
+        // Every id is a string: not all readers of JSON have numbers of 64 bits.
+        Fact::Number(number) if name != "id" => (name.to_owned(), number.into()),
+        text => (name.to_owned(), text.to_string().into()),
+    });
+    facts.chain([("reason".to_owned(), error.reason().into())]).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::http::answer::tests::text;
+
+    #[test]
+    fn the_documentation_has_each_error_with_its_code_and_its_status() {
+        for error in ApiError::examples() {
+            let (reason, code) = (format!("`{}`", error.reason()), code_name(error.code()));
+            let columns = format!("| `{code}` | {} |", Failure::Api(error).status().as_u16());
+            let is_row = |line: &str| line.split_once(&columns).is_some_and(|(first, _)| first.contains(&reason));
+            assert!(include_str!("../../../../docs/clients.md").lines().any(is_row), "no row has {reason} {columns}");
+        }
+    }
 
     #[tokio::test]
     async fn a_failure_carries_its_facts() {
@@ -274,7 +250,7 @@ mod tests {
                 Failure::from(ApiError::LastVoter { id: "0000000000000001".into() }),
                 (
                     412,
-                    r#"{"error":{"code":"FAILED_PRECONDITION","message":"server 0000000000000001 is the only voter; add another voter first","id":"0000000000000001","reason":"LAST_VOTER"}}"#,
+                    r#"{"error":{"code":"FAILED_PRECONDITION","message":"node 0000000000000001 is the only voter; add another voter first","id":"0000000000000001","reason":"LAST_VOTER"}}"#,
                 ),
             ),
             (

@@ -90,44 +90,6 @@ mod tests {
             Failure::OnlyWithTls { rpc_addr: text() },
             Failure::NotLive { what: text() },
             Failure::NotReady { reasons: Vec::new(), what: None },
-            ApiError::OffsetOutOfRange { asked: 0, first: 0, next: 0 }.into(),
-            ApiError::RecordTooLarge { index: 0, bytes: 0, max: 0 }.into(),
-            ApiError::BatchTooLarge { bytes: 0, max: 0 }.into(),
-            ApiError::EmptyRequest.into(),
-            ApiError::RecordAndRecords.into(),
-            ApiError::Malformed { what: text() }.into(),
-            ApiError::ExpectedOffset { expected: 0, next: 0 }.into(),
-            ApiError::Fenced { given: None, current: 0 }.into(),
-            ApiError::SequenceTooOld { sequence: 0, expected: 0 }.into(),
-            ApiError::SequenceGap { sequence: 0, expected: 0 }.into(),
-            ApiError::ProducerForgotten { id: 0 }.into(),
-            ApiError::EpochTooOld { epoch: 0, current: 0 }.into(),
-            ApiError::UnknownTopic { name: text(), similar: None }.into(),
-            ApiError::TopicDeleted { name: text() }.into(),
-            ApiError::TopicExists { name: text() }.into(),
-            ApiError::UnknownPartition { name: text(), partition: 0, partitions: 0 }.into(),
-            ApiError::PartitionRequired { name: text(), partitions: 0 }.into(),
-            ApiError::TopicRefused { what: text() }.into(),
-            ApiError::Mirrored { name: text() }.into(),
-            ApiError::OtherCluster { expected: text(), found: text() }.into(),
-            ApiError::UnknownGroup { name: text() }.into(),
-            ApiError::GroupRefused { name: text(), what: text() }.into(),
-            ApiError::NoLeader.into(),
-            ApiError::NotReady { what: text() }.into(),
-            ApiError::Starting { what: text() }.into(),
-            ApiError::BeingRepaired { what: text() }.into(),
-            ApiError::ShuttingDown.into(),
-            ApiError::OutcomeUnknown.into(),
-            ApiError::DiskFull { wanted_bytes: 0, free_bytes: 0, reserve_bytes: 0 }.into(),
-            ApiError::BadServerId { id: text() }.into(),
-            ApiError::UnknownServer { id: text() }.into(),
-            ApiError::NotAVoter { id: text() }.into(),
-            ApiError::LastVoter { id: text() }.into(),
-            ApiError::ChangeInProgress.into(),
-            ApiError::ChangeRefused { what: text() }.into(),
-            ApiError::Unauthenticated.into(),
-            ApiError::PermissionDenied { what: text() }.into(),
-            ApiError::Internal { what: text() }.into(),
         ];
         for failure in &all {
             match failure {
@@ -138,27 +100,10 @@ mod tests {
                 Failure::OnlyWithTls { .. } | Failure::NotLive { .. } | Failure::NotReady { .. } => {}
                 // These two answer requests that match no operation.
                 Failure::NoSuchPath { .. } | Failure::NoSuchMethod { .. } => {}
-                Failure::Api(error) => match error {
-                    ApiError::OffsetOutOfRange { .. } | ApiError::RecordTooLarge { .. } => {}
-                    ApiError::BatchTooLarge { .. } | ApiError::EmptyRequest | ApiError::RecordAndRecords => {}
-                    ApiError::Malformed { .. } | ApiError::ExpectedOffset { .. } | ApiError::Fenced { .. } => {}
-                    ApiError::SequenceTooOld { .. } | ApiError::SequenceGap { .. } | ApiError::NoLeader => {}
-                    ApiError::ProducerForgotten { .. } | ApiError::OtherCluster { .. } => {}
-                    ApiError::Starting { .. } | ApiError::BeingRepaired { .. } | ApiError::ShuttingDown => {}
-                    ApiError::NotReady { .. } | ApiError::OutcomeUnknown | ApiError::DiskFull { .. } => {}
-                    ApiError::BadServerId { .. } | ApiError::UnknownServer { .. } | ApiError::NotAVoter { .. } => {}
-                    ApiError::LastVoter { .. } | ApiError::ChangeInProgress | ApiError::ChangeRefused { .. } => {}
-                    ApiError::Unauthenticated | ApiError::PermissionDenied { .. } | ApiError::Internal { .. } => {}
-                    ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } | ApiError::TopicExists { .. } => {}
-                    ApiError::UnknownPartition { .. } | ApiError::PartitionRequired { .. } => {}
-                    ApiError::TopicRefused { .. } | ApiError::Mirrored { .. } | ApiError::EpochTooOld { .. } => {}
-                    ApiError::UnknownGroup { .. } | ApiError::GroupRefused { .. } => {}
-                    // A mirror and the members of a group use gRPC.
-                    ApiError::NotMirrored { .. } | ApiError::StaleMember { .. } => {}
-                },
+                Failure::Api(_) => {}
             }
         }
-        all
+        all.into_iter().chain(ApiError::examples().into_iter().map(Failure::Api)).collect()
     }
 
     #[test]
