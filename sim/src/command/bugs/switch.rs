@@ -54,7 +54,7 @@ impl Switched {
             end = end.filter(|_| !line.ends_with(";\n") && !line.ends_with("}\n"));
             is_in_body = end.is_some() && line.ends_with("{\n");
         }
-        Switched { functions, rest: next.head + &next.body }
+        Switched { functions, rest: next.head + &*next.body }
     }
 
     /// `None` if `patched` does more than change bodies and add functions between two others.
@@ -90,7 +90,7 @@ impl Switched {
             true => format!("{added}{head}{body}"),
             false => format!("{added}{head}{branches}{{\n{body}}}\n"),
         };
-        self.functions.iter().map(function).collect::<String>() + &self.rest
+        self.functions.iter().map(function).collect::<String>() + &*self.rest
     }
 }
 
