@@ -7,6 +7,7 @@ use crate::functions::{FUNCTIONS, add_pattern};
 use casbin::{DefaultModel, Model as _};
 use futures_util::FutureExt as _;
 use regex::Regex;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// The model of the book, which compares subject, object and action with each rule of the policy.
 pub const MODEL: &str = "\
@@ -50,6 +51,19 @@ pub struct Model {
 }
 
 impl Model {
+    /// As [`Model::parse`], but remembers the last model: parsing compiles a dozen regular expressions, and a new policy
+    /// mostly comes with the same model.
+    pub fn read(text: &str) -> Result<Arc<Model>, String> {
+        static LAST: Mutex<Option<(String, Arc<Model>)>> = Mutex::new(None);
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, model)) = last.as_ref().filter(|(last, _)| last == text) {
+            return Ok(model.clone());
+        }
+        let model = Arc::new(Model::parse(text)?);
+        *last = Some((text.to_owned(), model.clone()));
+        Ok(model)
+    }
+
     /// # Errors
     /// What is missing, wrong or not supported.
     pub fn parse(text: &str) -> Result<Model, String> {

@@ -30,7 +30,7 @@ pub struct Rules {
 impl Rules {
     pub fn read(model: &str, policy: &str) -> Result<Rules, BadPolicy> {
         let bad_model = |why| BadPolicy::Model { why };
-        let model = Model::parse(model).map_err(bad_model)?;
+        let model = Model::read(model).map_err(bad_model)?;
         let (mut parts, mut has_rule) = (BTreeMap::new(), false);
         for (index, text) in policy.lines().enumerate() {
             if !text.trim().is_empty() && !text.trim().starts_with('#') {
