@@ -6,6 +6,7 @@ use crate::run::{CONVERGE, Report, Site, outcome};
 use crate::workload::mirror::MirrorMachine;
 use crate::world::{World, now_ns};
 use futures_util::future::join3;
+use seedlog_runtime::clock;
 
 /// `world` belongs to the source, `there` to the destination.
 pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World) -> u64 {
@@ -17,7 +18,7 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     if whole && whole_there {
         source.finish().await;
         if !world.complained() && machine.catches_up(CONVERGE).await {
-            if madsim::time::timeout(CONVERGE, machine.compare(&there)).await.is_err() {
+            if clock::timeout(CONVERGE, machine.compare(&there)).await.is_err() {
                 world.complain("liveness", "after heal both logs could not be read to their ends in time");
             }
             destination.finish().await;

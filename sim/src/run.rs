@@ -21,6 +21,7 @@ use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 use seedlog_agent::Agent;
+use seedlog_runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -287,11 +288,11 @@ impl Site {
             clients.free_the_log(plan, world).await;
             clients.raise_the_level(plan, world).await;
         };
-        if madsim::time::timeout(CONVERGE, stop).await.is_err() {
+        if clock::timeout(CONVERGE, stop).await.is_err() {
             return world.complain("liveness", "after heal the clients did not get their last answers in time");
         }
         let left = CONVERGE.saturating_sub(began.elapsed());
-        match madsim::time::timeout(CONVERGE, clients.restore_cluster(plan, world)).await {
+        match clock::timeout(CONVERGE, clients.restore_cluster(plan, world)).await {
             Ok(cluster) => *restored = cluster,
             Err(_) => return world.complain("backup", "a cluster from the backup did not serve in time"),
         }
@@ -301,7 +302,7 @@ impl Site {
             copy_replicas(world, supervisor).await;
             clients.restore_backup(plan, world).await;
         };
-        if madsim::time::timeout(left, finish).await.is_err() {
+        if clock::timeout(left, finish).await.is_err() {
             world.complain("liveness", "after heal the log could not be read to its end in time");
         }
         clients.group_catches_up(plan, world, CONVERGE).await;
@@ -323,7 +324,7 @@ impl Site {
             match supervisor.rot(seed, CONVERGE).await {
                 (_, Rotten::Refuses) => {}
                 (rotten, Rotten::Serves) => {
-                    let reading = madsim::time::timeout(CONVERGE, clients.read_damaged(&plan, &world, rotten)).await;
+                    let reading = clock::timeout(CONVERGE, clients.read_damaged(&plan, &world, rotten)).await;
                     if reading.is_err() && !supervisor.has_refused() {
                         world.complain(
                             "liveness",
@@ -369,7 +370,7 @@ async fn see_each_other(world: &World) {
             madsim::time::sleep(POLL_EVERY).await;
         }
     };
-    if madsim::time::timeout(Duration::from_millis(gossip::SEEN_MAX_MS), all_seen).await.is_err()
+    if clock::timeout(Duration::from_millis(gossip::SEEN_MAX_MS), all_seen).await.is_err()
         && let Some((observer, missing)) = gossip::blind(&views())
     {
         let (observer, missing) = (number(observer), number(missing));

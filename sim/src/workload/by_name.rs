@@ -3,6 +3,7 @@
 
 use super::*;
 use seedlog_client::{Cluster, Start, partition_of_key};
+use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 
 struct ByName {
@@ -88,7 +89,7 @@ pub async fn read(world: World, client: Client, topic: &'static str, partition: 
         let record = tail.next().await.transpose()?;
         Ok(record.zip(tail.topic_id()))
     };
-    match madsim::time::timeout(Duration::from_millis(300), reading).await {
+    match clock::timeout(Duration::from_millis(300), reading).await {
         Ok(Ok(Some((record, topic_id)))) => {
             let answer = Existence { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
             world.lock().history.existences.push(answer);

@@ -3,6 +3,7 @@
 use super::*;
 use crate::history::Seen;
 use seedlog_client::Start;
+use seedlog_runtime::clock;
 
 /// Follows the tail. After each interruption, continues one past the last record that it saw.
 pub async fn tail(maker: Maker) {
@@ -19,7 +20,7 @@ pub async fn tail(maker: Maker) {
         // Without a record for long, tries another node: the node may be down, the link cut, or no client producing.
         let mut patience = caller.patience();
         while patience > 0 {
-            let Ok(Some(record)) = madsim::time::timeout(PATIENCE, records.next()).await else { break };
+            let Ok(Some(record)) = clock::timeout(PATIENCE, records.next()).await else { break };
             patience -= 1;
             match record {
                 Ok(record) => {

@@ -5,6 +5,7 @@
 use super::*;
 use futures_util::future::join;
 use seedlog_client::{Conditions, IN_FLIGHT_MAX as WINDOW_MAX, ProduceResults, ProduceSender, ProducerSequence};
+use seedlog_runtime::clock;
 
 /// A call without a final answer.
 #[derive(Clone)]
@@ -159,7 +160,7 @@ async fn settle(maker: &Maker, sent: &[Open], answers: &mut ProduceResults) -> (
     for (nth, Open { call, maybe, .. }) in sent.iter().enumerate() {
         let complain = |what: &str| world.complain("exactly once", format!("call {call} of client {client}: {what}"));
         // No answer comes for a request that could not be sent.
-        let answer = madsim::time::timeout(PATIENCE, answers.next()).await.ok().flatten();
+        let answer = clock::timeout(PATIENCE, answers.next()).await.ok().flatten();
         let produced = match answer.unwrap_or(Err(Error::ConnectionBroken)) {
             Ok(produced) => produced,
             Err(error) => {

@@ -4,6 +4,7 @@
 use super::*;
 use crate::history::Seen;
 use seedlog_client::{Fetch, Start};
+use seedlog_runtime::clock;
 
 pub async fn ask(maker: Maker) {
     let Maker { client: number, place, mut rng, plan, world, .. } = maker;
@@ -61,7 +62,7 @@ pub async fn read_old(maker: Maker, node: u32) {
             let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
             let read = fetch_some(&world, caller.client(), number, place, fetch);
             // The node may have gone down, and the first moments after its start matter most.
-            if !matches!(madsim::time::timeout(Duration::from_millis(700), read).await, Ok(Some(_))) {
+            if !matches!(clock::timeout(Duration::from_millis(700), read).await, Ok(Some(_))) {
                 caller.failed();
             }
         }

@@ -21,6 +21,7 @@ use seedlog_api::v1::{
     ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest, SetTopicRequest,
     TopicChange, TrimRequest,
 };
+use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::channel;
 use std::time::Duration;
@@ -87,7 +88,7 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
             let node = rng.random_range(1..=plan.nodes);
             let call = calls[rng.random_range(0..calls.len())];
             let topic = topics[rng.random_range(0..topics.len())];
-            let answer = madsim::time::timeout(PATIENCE, try_to(call, topic, own, &address(plan.site, node))).await;
+            let answer = clock::timeout(PATIENCE, try_to(call, topic, own, &address(plan.site, node))).await;
             match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
                 Err(refused) if matches!(refused.code(), Code::PermissionDenied | Code::Unauthenticated) => {
                     world.fired("intruder_refused")
@@ -115,7 +116,7 @@ async fn work_as_the_tenant(plan: &Plan, world: &World, place: Place, node: u32)
         world.complain("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
     }
     for call in ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "SetTopic"] {
-        match madsim::time::timeout(PATIENCE, try_to(call, place.topic, None, &address(plan.site, node))).await {
+        match clock::timeout(PATIENCE, try_to(call, place.topic, None, &address(plan.site, node))).await {
             Ok(Err(refused)) if refused.code() == Code::PermissionDenied => {
                 world.complain(
                     "access",

@@ -2,6 +2,7 @@
 
 use super::*;
 use seedlog_client::Start;
+use seedlog_runtime::clock;
 
 /// A tail that begins this many records before the end is far behind.
 const FAR_BEHIND: u64 = 1_000;
@@ -32,7 +33,7 @@ pub async fn begin(maker: Maker) {
             }
             Some(read)
         };
-        let Ok(Some(read)) = madsim::time::timeout(PATIENCE, read).await else {
+        let Ok(Some(read)) = clock::timeout(PATIENCE, read).await else {
             caller.failed();
             continue;
         };

@@ -3,6 +3,7 @@
 use super::admin::noted;
 use super::*;
 use crate::world::partition;
+use seedlog_runtime::clock;
 use std::ops::Range;
 
 /// Makes three produce calls from a client on the node's own machine, which reaches a leader that is cut off. Each call
@@ -35,7 +36,7 @@ pub async fn trim(world: World, number: u32, machine: NodeId, place: Place, firs
     // Runs on the node's machine and ends if the machine goes down.
     let trim = node.spawn(async move { partition.trim(first_offset).await.map_err(|error| error.to_string()) });
     let trim = async {
-        match madsim::time::timeout(PATIENCE, trim).await {
+        match clock::timeout(PATIENCE, trim).await {
             Ok(Ok(trimmed)) => trimmed,
             Ok(Err(_)) => Err("the node went down".to_owned()),
             Err(_) => Err("no answer".to_owned()),

@@ -5,6 +5,7 @@
 
 use super::*;
 use seedlog_client::{Consumer, ConsumerOptions, Strategy, TailError};
+use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 
 pub const WORKERS: &str = "workers";
@@ -115,8 +116,7 @@ impl Life<'_> {
         let (Member { client, world, .. }, group) = (self.member, self.group);
         madsim::time::sleep(pause(5, rng)).await;
         self.process();
-        let Ok(polled) = madsim::time::timeout(5 * POLL_EVERY, self.consumer.poll(rng.random_range(1..200))).await
-        else {
+        let Ok(polled) = clock::timeout(5 * POLL_EVERY, self.consumer.poll(rng.random_range(1..200))).await else {
             return;
         };
         let records = match polled {
@@ -183,7 +183,7 @@ pub async fn caught_up(plan: Plan, world: World, pause_max: Duration) {
                 }
             }
         };
-        let Ok(now) = madsim::time::timeout(pause_max, changed).await else {
+        let Ok(now) = clock::timeout(pause_max, changed).await else {
             return world.complain("groups", "after heal the group did not commit all records in time");
         };
         last = Some(now);

@@ -6,6 +6,7 @@ use crate::checks::mirror::{Log, check};
 use crate::plan::{MirrorCrash, Mirroring};
 use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, MirrorStatus, News};
 use seedlog_client::{Cluster, Fetch, Header, Start};
+use seedlog_runtime::clock;
 use std::sync::Arc;
 
 /// Both plans, the mirror's options, and the source's world.
@@ -104,7 +105,7 @@ impl MirrorMachine {
         let (here, restored) = (self.here.clone(), restored.clone());
         self.end();
         let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
-        if madsim::time::timeout(wait_max, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
+        if clock::timeout(wait_max, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
             self.here.world.complain("mirror", "a mirror neither copies a restored source nor stops");
         }
         Handle::current().kill(node.id());

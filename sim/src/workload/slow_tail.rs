@@ -4,6 +4,7 @@
 use super::*;
 use seedlog_api::v1::ConsumeRequest;
 use seedlog_api::v1::log_client::LogClient;
+use seedlog_runtime::clock;
 
 const BATCHES: usize = 8;
 const BATCH_RECORDS: u32 = 260;
@@ -61,7 +62,7 @@ async fn read(maker: &mut Maker, from: u64, count: u64) -> u64 {
         }
         Ok(())
     };
-    if let Ok(Err(status)) = madsim::time::timeout(PATIENCE, reading).await
+    if let Ok(Err(status)) = clock::timeout(PATIENCE, reading).await
         && let Some(ApiError::OffsetOutOfRange { first, .. }) = ApiError::from_status(&status)
     {
         next = next.max(first);

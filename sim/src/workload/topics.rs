@@ -2,6 +2,7 @@
 
 use super::*;
 use seedlog_client::{DEFAULT_TOPIC, Topic};
+use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -46,7 +47,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
 }
 
 async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    madsim::time::timeout(CALL_MAX, call).await.unwrap_or(Err(Error::Deadline { after: CALL_MAX }))
+    clock::timeout(CALL_MAX, call).await.unwrap_or(Err(Error::Deadline { after: CALL_MAX }))
 }
 
 /// Returns the id of the topic.
@@ -64,7 +65,7 @@ async fn delete(caller: &mut Caller, world: &World, place: Place) {
     // The checks cannot read these records at the end.
     let (client, places) = (caller.client().clone(), world.lock().history.places_of(topic_id));
     let read = |place| reader::read_some(bound(client.clone(), place), world.clone(), ADMIN, place, 0..u64::MAX);
-    let _ = madsim::time::timeout(CALL_MAX, join_all(places.into_iter().map(read))).await;
+    let _ = clock::timeout(CALL_MAX, join_all(places.into_iter().map(read))).await;
 
     world.event(format!("topic {topic}#{topic_id} will be deleted"));
     world.lock().history.topics.entry(topic_id).and_modify(|known| known.deleting_ns = Some(now_ns()));
@@ -115,7 +116,7 @@ impl Post {
                 }
                 let mut working = std::pin::pin!(working);
                 while !producer::is_long_deleted(&world, place)
-                    && madsim::time::timeout(5 * POLL_EVERY, &mut working).await.is_err()
+                    && clock::timeout(5 * POLL_EVERY, &mut working).await.is_err()
                 {}
             }
         };

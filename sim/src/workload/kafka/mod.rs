@@ -11,6 +11,7 @@ pub mod reader;
 use super::*;
 use seedlog_client::kafka::messages::ByTopic;
 use seedlog_client::kafka::{Connection, ErrorCode, Request};
+use seedlog_runtime::clock;
 use seedlog_runtime::rpc::Dialer;
 use std::io;
 
@@ -30,7 +31,7 @@ impl Session {
     /// or stays silent.
     async fn exchange<R: Request>(&mut self, requests: &[R]) -> Vec<R::Response> {
         let mut responses = Vec::new();
-        let exchanged = madsim::time::timeout(PATIENCE, async {
+        let exchanged = clock::timeout(PATIENCE, async {
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
                 None => Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?,
