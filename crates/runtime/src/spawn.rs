@@ -11,6 +11,9 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    // madsim copies a future several times before it runs it.
+    #[cfg(madsim)]
+    let future = Box::pin(future);
     tokio::spawn(future)
 }
 

@@ -254,8 +254,9 @@ impl Connection {
         crate::select! {
             () = &mut gone => {}
             _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
-            // An error means that the client went away during the answer.
-            _ = self.answer(*first, rx) => {}
+            // An error means that the client went away during the answer. The box keeps this large future from being
+            // copied with each future around it.
+            _ = Box::pin(self.answer(*first, rx)) => {}
         }
     }
 

@@ -1,7 +1,7 @@
 //! The duration of blocking work in the simulation, and crashes around it.
 
 use super::sleep::sleep_world;
-use super::world::{halt, keyed_rng, number, with_node};
+use super::world::{halt, with_node, with_rng};
 use madsim::plugin;
 use madsim::task::NodeId;
 use rand::RngExt;
@@ -103,11 +103,8 @@ pub async fn blocking_step<R>(f: impl FnOnce() -> R) -> R {
 }
 
 fn draw(node: NodeId, times: RangeInclusive<Duration>) -> Duration {
-    let rng = with_node(node, |state| state.blocking.rng.take());
-    let mut rng = rng.unwrap_or_else(|| keyed_rng(&["node".into(), number(node).into(), "blocking".into()]));
-    let nanos = rng.random_range(times.start().as_nanos() as u64..=times.end().as_nanos() as u64);
-    with_node(node, |state| state.blocking.rng = Some(rng));
-    Duration::from_nanos(nanos)
+    let nanos = times.start().as_nanos() as u64..=times.end().as_nanos() as u64;
+    Duration::from_nanos(with_rng(node, "blocking", |state| &mut state.blocking.rng, |rng| rng.random_range(nanos)))
 }
 
 fn go_down_if_planned(node: NodeId, step: u64, moment: Moment) {

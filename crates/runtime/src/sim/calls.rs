@@ -3,7 +3,7 @@
 
 use super::blocking::{Moment, park_if_halted};
 use super::sleep::sleep_world;
-use super::world::{halt, keyed_rng, number, try_with, with, with_node};
+use super::world::{halt, try_with, with, with_rng};
 use crate::rpc::MESSAGE_BYTES_MAX;
 use madsim::plugin;
 use madsim::task::NodeId;
@@ -253,10 +253,5 @@ fn count(what: &'static str) {
 
 /// Draws from the random stream of this node.
 fn draw<R>(draw: impl FnOnce(&mut rand_chacha::ChaCha12Rng) -> R) -> R {
-    let node = plugin::node();
-    let rng = with_node(node, |state| state.calls_rng.take());
-    let mut rng = rng.unwrap_or_else(|| keyed_rng(&["node".into(), number(node).into(), "calls".into()]));
-    let drawn = draw(&mut rng);
-    with_node(node, |state| state.calls_rng = Some(rng));
-    drawn
+    with_rng(plugin::node(), "calls", |state| &mut state.calls_rng, draw)
 }

@@ -13,7 +13,7 @@ use madsim::plugin;
 use madsim::task::NodeId;
 use rand_chacha::ChaCha12Rng;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub struct World {
     pub buggify: Buggify,
     pub versions: Option<Rc<dyn Versions>>,
     pub identities: Option<Identities>,
-    nodes: HashMap<NodeId, Node>,
+    nodes: BTreeMap<NodeId, Node>,
 }
 
 #[derive(Default)]
@@ -61,6 +61,19 @@ pub fn try_with<R>(f: impl FnOnce(&mut World) -> R) -> Option<R> {
 
 pub fn with_node<R>(node: NodeId, f: impl FnOnce(&mut Node) -> R) -> R {
     with(|world| f(world.nodes.entry(node).or_default()))
+}
+
+/// Draws from the node's random stream for `purpose`, which is kept in `field` from its first use on.
+pub fn with_rng<R>(
+    node: NodeId,
+    purpose: &str,
+    field: impl FnOnce(&mut Node) -> &mut Option<ChaCha12Rng>,
+    draw: impl FnOnce(&mut ChaCha12Rng) -> R,
+) -> R {
+    with(|world| {
+        let create = || keyed(world.seed, &["node".into(), number(node).into(), purpose.into()]);
+        draw(field(world.nodes.entry(node).or_default()).get_or_insert_with(create))
+    })
 }
 
 /// Begins a new world on this thread: no node has a skew, is halted, or has drawn anything.
