@@ -59,6 +59,10 @@ impl Health {
         self.cut.contains(&pair(one, other))
     }
 
+    pub fn has_cuts(&self) -> bool {
+        !self.cut.is_empty()
+    }
+
     /// Sets whether all clients reach the node.
     pub fn reach(&mut self, number: u32, whole: bool, now_ns: u64) {
         turn(self.reach.entry(number).or_insert(Some(0)), whole, now_ns);

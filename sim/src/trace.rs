@@ -33,8 +33,8 @@ impl std::fmt::Display for Hash {
 pub struct Trace {
     hash: Hash,
     count: u64,
-    /// With their numbers, to restore the common order.
-    last: BTreeMap<Subject, VecDeque<(u64, String)>>,
+    /// With their numbers, to restore the common order, and their times.
+    last: BTreeMap<Subject, VecDeque<(u64, u64, String)>>,
     keep: usize,
     echo: bool,
     all: Option<Vec<(u64, String)>>,
@@ -69,18 +69,21 @@ impl Trace {
             self.unknown.get_or_insert_with(|| line.clone());
         }
         let subject = meaning.map_or(Subject::World, |(subject, _)| subject);
-        let shown = format!("{:>12.6}s  {}{line}", at_ns as f64 / 1e9, self.name);
         if self.echo {
-            eprintln!("{shown}");
+            eprintln!("{}", self.shown(at_ns, &line));
         }
         if let Some(all) = &mut self.all {
-            all.push((at_ns, line));
+            all.push((at_ns, line.clone()));
         }
         let last = self.last.entry(subject).or_default();
         if last.len() == self.keep {
             last.pop_front();
         }
-        last.push_back((self.count, shown));
+        last.push_back((self.count, at_ns, line));
+    }
+
+    fn shown(&self, at_ns: u64, line: &str) -> String {
+        format!("{:>12.6}s  {}{line}", at_ns as f64 / 1e9, self.name)
     }
 
     pub fn hash(&self) -> Hash {
@@ -104,9 +107,9 @@ impl Trace {
     /// The last events of the selected subjects, in the order in which they happened.
     pub fn last_of(&self, concerned: impl Fn(Subject) -> bool) -> Vec<String> {
         let of_them = self.last.iter().filter(|(subject, _)| concerned(**subject));
-        let mut events: Vec<&(u64, String)> = of_them.flat_map(|(_, events)| events).collect();
+        let mut events: Vec<_> = of_them.flat_map(|(_, events)| events).collect();
         events.sort();
-        events.into_iter().map(|(_, shown)| shown.clone()).collect()
+        events.into_iter().map(|(_, at_ns, line)| self.shown(*at_ns, line)).collect()
     }
 }
 

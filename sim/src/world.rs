@@ -400,8 +400,7 @@ impl World {
         self.observe_start();
         self.observe_groups();
         let numbered: BTreeMap<u32, _> =
-            self.agents().iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
-        let nodes: Vec<_> = numbered.values().cloned().collect();
+            self.lock().agents.iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let stepped = self.observe_steps(&numbered);
         let mut inner = self.lock();
         let size = inner.nodes as usize;
@@ -419,7 +418,7 @@ impl World {
         let bounded = stalled_disk.see(now_ns(), health, &numbered, size, in_flight_bytes_max);
         let left = stalled_disk.take_left();
         let term = raft.term();
-        let seen = raft.see(&nodes);
+        let seen = raft.see(&Vec::from_iter(numbered.into_values()));
         if raft.term() > term {
             // The leader was elected since the last look.
             floors.insert(raft.term(), last_floors.clone());

@@ -30,6 +30,8 @@ pub fn check(history: &History) -> Result<(), Violation> {
         let what = format!("append time goes back at offset {}", pair[1].offset);
         return violation(what, None);
     }
+    // The call and the first offset of the last batch that was found whole.
+    let mut whole = None;
     for seen in history.all_read() {
         let Some((call, nth)) = by_value.get(seen.value.as_slice()) else {
             return violation(
@@ -63,6 +65,9 @@ pub fn check(history: &History) -> Result<(), Violation> {
         }
         // A produce call is atomic: its records are next to each other.
         let start = seen.offset.checked_sub(*nth as u64);
+        if whole.replace((*call, start)) == Some((*call, start)) {
+            continue;
+        }
         let torn = start.is_none_or(|start| {
             (start..).zip(&produce.values).any(|(offset, value)| {
                 offset >= first_offset && truth.get(&offset).is_some_and(|found| found != value)

@@ -19,6 +19,8 @@ pub struct Raft {
     leaders: BTreeMap<u64, u64>,
     /// By index: the term of the entry. Has only entries that were the last committed or applied one on some node.
     terms: BTreeMap<u64, u64>,
+    /// By term: the highest index that has it in `terms`.
+    term_ends: BTreeMap<u64, u64>,
     nodes: BTreeMap<u64, Seen>,
     /// By the entry that set them: the voters and learners of each committed membership.
     memberships: BTreeMap<EntryId, (Vec<Vec<u64>>, Vec<u64>)>,
@@ -176,6 +178,8 @@ impl Raft {
             {
                 return Err(format!("entry {index} is committed with term {other} and, on node {name:x}, with {term}"));
             }
+            let end = self.term_ends.entry(term).or_default();
+            *end = index.max(*end);
         }
         Ok(())
     }
@@ -183,9 +187,9 @@ impl Raft {
     fn members(&mut self, node: &Observation) -> Result<(), String> {
         let name = node.node_id;
         if let Some(since) = node.voters_since.filter(|_| node.voters_since <= node.committed) {
-            let now = (node.voters.clone(), node.learners.clone());
-            let known = self.memberships.entry(since).or_insert_with(|| now.clone());
-            if *known != now {
+            let now = (&node.voters, &node.learners);
+            let known = self.memberships.entry(since).or_insert_with(|| (now.0.clone(), now.1.clone()));
+            if (&known.0, &known.1) != now {
                 return Err(format!(
                     "since {since} node {name:x} has the voters and learners {now:?}, others have {known:?}"
                 ));
@@ -209,8 +213,8 @@ impl Raft {
         if term < self.term() {
             return Ok(());
         }
-        let earlier = self.terms.iter().rev().find(|(_, committed)| **committed < term);
-        if let Some((index, committed)) = earlier {
+        let earlier = self.term_ends.range(..term).max_by_key(|(_, index)| **index);
+        if let Some((committed, index)) = earlier {
             let committed = EntryId { term: *committed, index: *index };
             if node.last < Some(committed) {
                 let what = format!(

@@ -36,6 +36,9 @@ impl Readiness {
     /// `up`: the running nodes whose log names as many voters as there are machines. `running`: all running nodes.
     pub fn see(&mut self, now_ns: u64, health: &Health, up: &BTreeSet<u32>, running: &BTreeSet<u32>, size: usize) {
         let reached = |from: u32| {
+            if !health.has_cuts() {
+                return running.len();
+            }
             let (mut reached, mut new) = (BTreeSet::from([from]), vec![from]);
             while let Some(one) = new.pop() {
                 let next = running.iter().filter(|other| !health.is_cut(one, **other));
