@@ -42,6 +42,16 @@ fn a_growing_file_is_appended_once_and_an_incomplete_or_bad_line_can_be_correcte
 }
 
 #[test]
+fn a_symbolic_link_has_the_state_of_its_file() {
+    let (_node, user) = begun();
+    std::os::unix::fs::symlink("f", user.path("link")).unwrap();
+    user.write("f", "a\nb\nc\n");
+    user.must("produce -t t --resume link");
+    user.must(RESUME);
+    assert_eq!(user.must("consume -t t"), user.read("f"));
+}
+
+#[test]
 fn a_changed_line_is_refused_also_if_it_was_only_sent() {
     let (_node, user) = begun();
     send_in_vain(&user, "a\nb\nc\n");

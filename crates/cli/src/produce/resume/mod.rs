@@ -55,6 +55,7 @@ impl Progress {
             if input.as_os_str() == "-" || input.metadata().is_ok_and(|found| !found.is_file()) {
                 return Err(Failure::usage("--resume needs a regular file, because a later run reads it again"));
             }
+            let input = state::resolve_link(input);
             let (file, state) = StateFile::open(&input, accepts_copy)?;
             let state = state.unwrap_or_else(|| State { flags: flags.clone(), ..State::default() });
             if state.flags != flags {
