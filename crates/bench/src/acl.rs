@@ -1,6 +1,6 @@
 //! Measures how long the access control list takes to decide about a call.
 
-use crate::aims::{Aim, Wanted};
+use crate::aims::{Aim, Wanted, exit_code};
 use crate::error::BenchError;
 use crate::table;
 use seedlog_auth::{Acl, Action, Identity, MODEL};
@@ -36,13 +36,9 @@ pub fn run() -> Result<ExitCode, BenchError> {
         repeated.push(us_each(CHECKS_PER_ROUND));
     }
     let aims = [
-        Aim {
-            what: "a check of the access control list, us".to_owned(),
-            wanted: Wanted::AtMost(1.0),
-            values: repeated,
-        },
-        Aim { what: "the first check of a client and a topic, us".to_owned(), wanted: Wanted::Nothing, values: new },
+        Aim::new("a check of the access control list, us", Wanted::AtMost(1.0), repeated),
+        Aim::new("the first check of a client and a topic, us", Wanted::Nothing, new),
     ];
     print!("{}", table::aims(&aims));
-    Ok(if aims.iter().all(Aim::is_met) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(exit_code(&aims, true))
 }

@@ -3,6 +3,7 @@
 use crate::figures::Figures;
 use crate::points::{Point, Round};
 use serde::Serialize;
+use std::process::ExitCode;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Aim {
@@ -22,6 +23,10 @@ pub enum Wanted {
 }
 
 impl Aim {
+    pub fn new(what: impl Into<String>, wanted: Wanted, values: Vec<f64>) -> Aim {
+        Aim { what: what.into(), wanted, values }
+    }
+
     /// An aim that was not measured counts as met.
     pub fn is_met(&self) -> bool {
         let Some(Spread { median, .. }) = Spread::of(&self.values) else { return true };
@@ -31,6 +36,11 @@ impl Aim {
             Wanted::Nothing => true,
         }
     }
+}
+
+/// A strict benchmark fails if an aim is missed.
+pub fn exit_code(aims: &[Aim], is_strict: bool) -> ExitCode {
+    if !is_strict || aims.iter().all(Aim::is_met) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -63,52 +73,26 @@ pub fn of_rounds(rounds: &[Round]) -> Vec<Aim> {
     let rates =
         |of: Point, to: Point| each(&|round| Some(round.get(&of)?.records_per_s / round.get(&to)?.records_per_s));
     let p50 = |round: &Round, point| round.get(&point).map(|figures: &Figures| figures.p50_us);
+    let mb_per_s = |round: &Round, point| round.get(&point).map(|figures: &Figures| figures.mb_per_s);
+    use {Point::*, Wanted::*};
+    let latency =
+        each(&|round| Some(p50(round, SeedlogUnary1)? / (p50(round, EchoUnary1)? + p50(round, SyncPrewritten)?)));
+    let against_disk = each(&|round| Some(mb_per_s(round, SeedlogBatch)? / mb_per_s(round, SyncBatches)?));
+    let tls = rates(SeedlogTlsStream64, SeedlogStream64);
+    let consume = rates(SeedlogConsume, EchoConsume);
     vec![
-        Aim {
-            what: "p50 at 1 in flight, against echo's p50 and one fdatasync (pre-written) together".to_owned(),
-            wanted: Wanted::AtMost(1.5),
-            values: each(&|round| {
-                let ceiling = p50(round, Point::EchoUnary1)? + p50(round, Point::SyncPrewritten)?;
-                Some(p50(round, Point::SeedlogUnary1)? / ceiling)
-            }),
-        },
-        Aim {
-            what: "unary rate at 64 in flight, against echo's".to_owned(),
-            wanted: Wanted::AtLeast(0.5),
-            values: rates(Point::SeedlogUnary64, Point::EchoUnary64),
-        },
-        Aim {
-            what: "stream rate at 64 in flight, against Redis's".to_owned(),
-            wanted: Wanted::AtLeast(1.0),
-            values: rates(Point::SeedlogStream64, Point::Redis64),
-        },
-        Aim {
-            what: "stream rate at 64 in flight with TLS, against without".to_owned(),
-            wanted: Wanted::AtLeast(0.7),
-            values: rates(Point::SeedlogTlsStream64, Point::SeedlogStream64),
-        },
-        Aim {
-            what: "the same in batches of 64 records".to_owned(),
-            wanted: Wanted::AtLeast(0.7),
-            values: rates(Point::SeedlogTlsBatch, Point::SeedlogBatch),
-        },
-        Aim {
-            what: "batches of 64 records, MB/s".to_owned(),
-            wanted: Wanted::AtLeast(200.0),
-            values: each(&|round| Some(round.get(&Point::SeedlogBatch)?.mb_per_s)),
-        },
-        Aim {
-            what: "the same, against writing and syncing as many bytes at once and nothing else".to_owned(),
-            wanted: Wanted::Nothing,
-            values: each(&|round| {
-                Some(round.get(&Point::SeedlogBatch)?.mb_per_s / round.get(&Point::SyncBatches)?.mb_per_s)
-            }),
-        },
-        Aim {
-            what: "consume rate, against a server stream of the same messages".to_owned(),
-            wanted: Wanted::AtLeast(0.5),
-            values: rates(Point::SeedlogConsume, Point::EchoConsume),
-        },
+        Aim::new(
+            "p50 at 1 in flight, against echo's p50 and one fdatasync (pre-written) together",
+            AtMost(1.5),
+            latency,
+        ),
+        Aim::new("unary rate at 64 in flight, against echo's", AtLeast(0.5), rates(SeedlogUnary64, EchoUnary64)),
+        Aim::new("stream rate at 64 in flight, against Redis's", AtLeast(1.0), rates(SeedlogStream64, Redis64)),
+        Aim::new("stream rate at 64 in flight with TLS, against without", AtLeast(0.7), tls),
+        Aim::new("the same in batches of 64 records", AtLeast(0.7), rates(SeedlogTlsBatch, SeedlogBatch)),
+        Aim::new("batches of 64 records, MB/s", AtLeast(200.0), each(&|round| mb_per_s(round, SeedlogBatch))),
+        Aim::new("the same, against writing and syncing as many bytes at once and nothing else", Nothing, against_disk),
+        Aim::new("consume rate, against a server stream of the same messages", AtLeast(0.5), consume),
     ]
 }
 

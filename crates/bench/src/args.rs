@@ -47,8 +47,9 @@ pub enum Command {
     Disk(Disk),
 }
 
+/// The flags of all benchmarks that measure in rounds.
 #[derive(Debug, Args)]
-pub struct Run {
+pub struct Common {
     /// The program `seedlog`
     #[arg(long, value_name = "FILE")]
     pub seedlog: PathBuf,
@@ -60,6 +61,16 @@ pub struct Run {
     /// How many rounds to measure
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
+
+    /// Exits with an error if an aim is missed
+    #[arg(long)]
+    pub strict: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct Run {
+    #[command(flatten)]
+    pub common: Common,
 
     /// How long each measurement of a round takes
     #[arg(long, value_name = "SECS", default_value = "1.5", value_parser = seconds)]
@@ -81,10 +92,6 @@ pub struct Run {
     #[arg(long, value_name = "BYTES", default_value_t = 10_000_000_000, value_parser = clap::value_parser!(u64).range(200_000_000..))]
     pub large_bytes: u64,
 
-    /// Exits with an error if an aim is missed
-    #[arg(long)]
-    pub strict: bool,
-
     /// Writes the figures of all rounds to this file
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
@@ -92,25 +99,12 @@ pub struct Run {
 
 #[derive(Debug, Args)]
 pub struct Peers {
-    /// The program `seedlog`
-    #[arg(long, value_name = "FILE")]
-    pub seedlog: PathBuf,
-
-    /// The directory for all files: on a real disk, not on tmpfs
-    #[arg(long, value_name = "DIR")]
-    pub dir: PathBuf,
-
-    /// How many rounds to measure
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub rounds: u32,
+    #[command(flatten)]
+    pub common: Common,
 
     /// How long each measurement of a round takes
     #[arg(long, value_name = "SECS", default_value = "0.7", value_parser = seconds)]
     pub seconds: Duration,
-
-    /// Exits with an error if an aim is missed
-    #[arg(long)]
-    pub strict: bool,
 
     /// Writes the figures of all rounds to this file
     #[arg(long, value_name = "FILE")]
@@ -123,25 +117,12 @@ pub struct Peers {
 
 #[derive(Debug, Args)]
 pub struct Topics {
-    /// The program `seedlog`
-    #[arg(long, value_name = "FILE")]
-    pub seedlog: PathBuf,
-
-    /// The directory for all files: on a real disk, not on tmpfs
-    #[arg(long, value_name = "DIR")]
-    pub dir: PathBuf,
-
-    /// How many rounds to measure
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub rounds: u32,
+    #[command(flatten)]
+    pub common: Common,
 
     /// How long each measurement of a round takes
     #[arg(long, value_name = "SECS", default_value = "1", value_parser = seconds)]
     pub seconds: Duration,
-
-    /// Exits with an error if an aim is missed
-    #[arg(long)]
-    pub strict: bool,
 
     /// Also writes the tables to this file, between its lines `<!-- ci/bench topics -->` and `<!-- end -->`
     #[arg(long, value_name = "FILE")]
@@ -149,22 +130,14 @@ pub struct Topics {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("rounds", |rounds| rounds.default_value("8")))]
 pub struct Kafka {
-    /// The program `seedlog`
-    #[arg(long, value_name = "FILE")]
-    pub seedlog: PathBuf,
+    #[command(flatten)]
+    pub common: Common,
 
     /// The program of ci/benchmarks/librdkafka_client.c
     #[arg(long, value_name = "FILE")]
     pub client: PathBuf,
-
-    /// The directory for all files: on a real disk, not on tmpfs
-    #[arg(long, value_name = "DIR")]
-    pub dir: PathBuf,
-
-    /// How many rounds to measure
-    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub rounds: u32,
 
     /// How many records of 1 KiB each client writes and reads in a round
     #[arg(long, value_name = "N", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(10_000..))]
@@ -177,10 +150,6 @@ pub struct Kafka {
     /// A setting of librdkafka for --broker, such as security.protocol=ssl; may be repeated
     #[arg(long, value_name = "NAME=VALUE", requires = "broker")]
     pub set: Vec<String>,
-
-    /// Exits with an error if an aim is missed
-    #[arg(long)]
-    pub strict: bool,
 
     /// Also writes the tables to this file, between its lines `<!-- ci/bench kafka -->` and `<!-- end -->`
     #[arg(long, value_name = "FILE")]
@@ -225,6 +194,18 @@ pub enum Shape {
     Stream,
     /// A stream of answers
     Consume,
+}
+
+impl Shape {
+    /// The mode of `seedlog bench` with this shape and `batch` records in a message.
+    pub fn mode(self, batch: u32) -> &'static str {
+        match (self, batch) {
+            (Shape::Unary, _) => "unary",
+            (Shape::Stream, 1) => "stream",
+            (Shape::Stream, _) => "batch",
+            (Shape::Consume, _) => "consume",
+        }
+    }
 }
 
 /// The arguments of the clients for the other servers.

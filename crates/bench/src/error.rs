@@ -10,8 +10,8 @@ pub enum BenchError {
     Start { program: String, error: io::Error },
     #[error("{program} ended with {status}{}", if .stderr.is_empty() { String::new() } else { format!(": {}", .stderr) })]
     Ended { program: String, status: String, stderr: String },
-    #[error("{program} said {said:?} where {wanted} was expected")]
-    Unexpected { program: String, said: String, wanted: &'static str },
+    #[error("{program} said {output:?} where {wanted} was expected")]
+    Unexpected { program: String, output: String, wanted: &'static str },
     #[error("{program} was not ready after {after:?}")]
     NotReady { program: String, after: Duration },
     #[error("{} is on {kind}, where a sync does nothing: --dir must name a directory on a disk", dir.display())]
@@ -28,6 +28,6 @@ pub enum BenchError {
     NoMarker { path: PathBuf, line: String },
 }
 
-pub fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {
-    move |error| BenchError::Io { what: what.into(), error }
+pub fn io(what: impl std::fmt::Display) -> impl FnOnce(io::Error) -> BenchError {
+    move |error| BenchError::Io { what: what.to_string(), error }
 }

@@ -1,14 +1,14 @@
 //! Compares librdkafka with the Rust library on three nodes, and optionally with librdkafka on another broker. The
 //! clients take turns, and each round has new nodes.
 
-use crate::aims::{Aim, Wanted};
+use crate::aims::{Aim, Wanted, exit_code};
 use crate::args::Kafka;
-use crate::error::{BenchError, io};
+use crate::error::BenchError;
 use crate::figures::Figures;
-use crate::machine::{Machine, said};
+use crate::machine::{Machine, stdout_of};
 use crate::process::{Programs, Ready, Server, finished, seedlog_bench, succeeded};
 use crate::topics_client::TopicsClient;
-use crate::{page, table};
+use crate::{files, page, table};
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
 
@@ -40,13 +40,11 @@ enum Side {
 type Round = BTreeMap<(Work, Side), Figures>;
 
 pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
-    std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
-    let bench = std::env::current_exe().map_err(io("the path of this program"))?;
-    let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: None };
-    let mut machine = Machine::inspect(&args.dir, &programs)?;
+    let programs = Programs::find(&args.common.seedlog)?;
+    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
     let (mut rounds, mut batches) = (Vec::new(), Vec::new());
-    for number in 0..args.rounds {
-        eprintln!("round {} of {}", number + 1, args.rounds);
+    for number in 0..args.common.rounds {
+        eprintln!("round {} of {}", number + 1, args.common.rounds);
         let (round, records_in_a_batch) = measure(args, &programs, number)?;
         rounds.push(round);
         batches.push(records_in_a_batch);
@@ -61,8 +59,8 @@ pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
     let text = format!(
         "{}; librdkafka {}.\n{} rounds of {} records each; medians, in brackets least and most.\n\n{}\n{}\n",
         machine.summary(),
-        said(Command::new(&args.client).arg("version")),
-        args.rounds,
+        stdout_of(Command::new(&args.client).arg("version")),
+        args.common.rounds,
         args.records,
         table::aims(&aims),
         table::points(&rounds, |point| label(*point, args)).trim_end(),
@@ -71,14 +69,12 @@ pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
     if let Some(path) = &args.page {
         page::put(path, "kafka", &text)?;
     }
-    let missed = aims.iter().any(|aim| !aim.is_met());
-    Ok(if args.strict && missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(exit_code(&aims, args.common.strict))
 }
 
 /// Measures one round. Also returns the mean number of records in a batch of the Rust library, and of librdkafka.
 fn measure(args: &Kafka, programs: &Programs, number: u32) -> Result<(Round, [f64; 2]), BenchError> {
-    let dir = tempfile::Builder::new().prefix("seedlog-kafka-").tempdir_in(&args.dir);
-    let dir = dir.map_err(io(format!("a directory in {}", args.dir.display())))?;
+    let dir = files::scratch(&args.common.dir)?;
     let nodes = Server::cluster(programs, dir.path())?;
     let mut topics = BTreeMap::new();
     let broker = args.broker.as_ref().map(|addr| (Side::Broker, addr, &args.set[..]));
@@ -156,7 +152,7 @@ impl<'a> Topic<'a> {
     ) -> Result<Topic<'a>, BenchError> {
         let topic = Topic { args, addr, settings, name, partitions };
         match succeeded(&mut topic.client("create", 1)) {
-            Ok(()) => Ok(topic),
+            Ok(_) => Ok(topic),
             Err(error) => {
                 // A topic with this name may belong to somebody else.
                 std::mem::forget(topic);

@@ -19,7 +19,7 @@ const BATCH: u32 = 64;
 const BATCH_RECORD_BYTES: u32 = 16 << 10;
 const SPARE_BYTES: u64 = 2_000_000_000;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Large {
     pub bytes: u64,
     /// Seconds from the start of the process until it serves, one value per round.
@@ -41,23 +41,13 @@ pub struct Appends {
 
 impl Large {
     pub fn aims(&self) -> Vec<Aim> {
+        let (cold, killed) = (self.opened_cold.clone(), self.opened_after_kill.clone());
+        let appends = self.appends.iter().map(|round| round.large_1.p50_us / round.small_1.p50_us).collect();
         vec![
-            Aim {
-                what: "opening the large log, not in the page cache, seconds".to_owned(),
-                wanted: Wanted::AtMost(1.0),
-                values: self.opened_cold.clone(),
-            },
-            Aim {
-                what: "opening it after kill -9, in the page cache, seconds".to_owned(),
-                wanted: Wanted::AtMost(1.0),
-                values: self.opened_after_kill.clone(),
-            },
-            Aim {
-                // The factor allows for the difference between two equal rounds.
-                what: "append p50 at 1 in flight, large log against small".to_owned(),
-                wanted: Wanted::AtMost(1.1),
-                values: self.appends.iter().map(|round| round.large_1.p50_us / round.small_1.p50_us).collect(),
-            },
+            Aim::new("opening the large log, not in the page cache, seconds", Wanted::AtMost(1.0), cold),
+            Aim::new("opening it after kill -9, in the page cache, seconds", Wanted::AtMost(1.0), killed),
+            // The factor allows for the difference between two equal rounds.
+            Aim::new("append p50 at 1 in flight, large log against small", Wanted::AtMost(1.1), appends),
         ]
     }
 }
@@ -69,31 +59,19 @@ pub fn run(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Large, 
     }
     let small = build(args, programs, scratch.path().join("small"), SMALL_BYTES)?;
     let large = build(args, programs, scratch.path().join("large"), args.large_bytes)?;
-    let mut measured = Large {
-        bytes: args.large_bytes,
-        opened_warm: Vec::new(),
-        opened_cold: Vec::new(),
-        opened_after_kill: Vec::new(),
-        opened_small: Vec::new(),
-        appends: Vec::new(),
-    };
-    for number in 1..=args.rounds {
-        eprintln!("large log, round {number} of {}", args.rounds);
-        let opened = |dir: &Path| Server::node(programs, dir).map(|node| (node.ready_after.as_secs_f64(), node));
-        let (seconds, node) = opened(&small)?;
-        measured.opened_small.push(seconds);
-        node.terminate()?;
+    let mut measured = Large { bytes: args.large_bytes, ..Large::default() };
+    for number in 1..=args.common.rounds {
+        eprintln!("large log, round {number} of {}", args.common.rounds);
+        let open = |dir: &Path, seconds: &mut Vec<f64>| {
+            Server::node(programs, dir).inspect(|node| seconds.push(node.ready_after.as_secs_f64()))
+        };
+        open(&small, &mut measured.opened_small)?.terminate()?;
         forget_pages(&large)?;
-        let (seconds, node) = opened(&large)?;
-        measured.opened_cold.push(seconds);
-        node.terminate()?;
-        let (seconds, node) = opened(&large)?;
-        measured.opened_warm.push(seconds);
-        // Dropping the server kills it.
-        drop(node);
-        let (seconds, large_node) = opened(&large)?;
-        measured.opened_after_kill.push(seconds);
-        let (_, small_node) = opened(&small)?;
+        open(&large, &mut measured.opened_cold)?.terminate()?;
+        // Dropping the node kills it.
+        drop(open(&large, &mut measured.opened_warm)?);
+        let large_node = open(&large, &mut measured.opened_after_kill)?;
+        let small_node = Server::node(programs, &small)?;
         let append = |node: &Server, in_flight, shape| {
             let load = Load { shape, in_flight, size: args.size, batch: 1, seconds: args.seconds };
             node.measured(&mut load.seedlog(programs, &node.addr))
@@ -119,7 +97,7 @@ pub fn run(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Large, 
 /// Writes a log of about `bytes`.
 fn build(args: &Run, programs: &Programs, dir: PathBuf, bytes: u64) -> Result<PathBuf, BenchError> {
     eprintln!("writing a log of {} MB", bytes / 1_000_000);
-    std::fs::create_dir(&dir).map_err(io(dir.display().to_string()))?;
+    std::fs::create_dir(&dir).map_err(io(dir.display()))?;
     let node = Server::node(programs, &dir)?;
     let singles = SINGLES.min(bytes / 2 / u64::from(args.size));
     let batched = bytes.saturating_sub(singles * u64::from(args.size)) / u64::from(BATCH_RECORD_BYTES);

@@ -5,7 +5,7 @@ use crate::process::Programs;
 use serde::Serialize;
 use std::ffi::CString;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 #[derive(Debug, Serialize)]
@@ -21,10 +21,13 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// Creates `dir` if it is missing.
+    ///
     /// # Errors
     /// If `dir` is on a file system where a sync does nothing.
     pub fn inspect(dir: &Path, programs: &Programs) -> Result<Machine, BenchError> {
-        let file_system = said(Command::new("df").arg("--output=fstype").arg(dir));
+        std::fs::create_dir_all(dir).map_err(io(dir.display()))?;
+        let file_system = stdout_of(Command::new("df").arg("--output=fstype").arg(dir));
         let file_system = file_system.lines().last().unwrap_or("unknown").to_owned();
         if matches!(file_system.as_str(), "tmpfs" | "ramfs") {
             return Err(BenchError::NoDisk { dir: dir.to_owned(), kind: file_system });
@@ -38,7 +41,7 @@ impl Machine {
             file_system,
             seedlog: commit(),
             redis: programs.redis.as_ref().map(|redis| {
-                let version = said(Command::new(redis).arg("--version"));
+                let version = stdout_of(Command::new(redis).arg("--version"));
                 version.split_whitespace().find_map(|word| word.strip_prefix("v=")).unwrap_or("unknown").to_owned()
             }),
             load: [load(), String::new()],
@@ -57,7 +60,7 @@ impl Machine {
 }
 
 fn commit() -> String {
-    match said(Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"])) {
+    match stdout_of(Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"])) {
         commit if commit.is_empty() => env!("CARGO_PKG_VERSION").to_owned(),
         commit => commit,
     }
@@ -72,15 +75,9 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default().trim_end().to_owned()
 }
 
-pub fn said(command: &mut Command) -> String {
+pub fn stdout_of(command: &mut Command) -> String {
     let output = command.output().map(|output| output.stdout).unwrap_or_default();
     String::from_utf8_lossy(&output).trim_end().to_owned()
-}
-
-/// Finds a program in PATH.
-pub fn in_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join(program)).find(|candidate| candidate.is_file())
 }
 
 pub fn free_bytes(dir: &Path) -> Result<u64, BenchError> {
@@ -88,7 +85,7 @@ pub fn free_bytes(dir: &Path) -> Result<u64, BenchError> {
     let mut stat = std::mem::MaybeUninit::<libc::statvfs>::uninit();
     // SAFETY: `path` is a NUL-terminated string and `stat` has room for what the call fills in.
     if unsafe { libc::statvfs(path.as_ptr(), stat.as_mut_ptr()) } != 0 {
-        return Err(io(dir.display().to_string())(std::io::Error::last_os_error()));
+        return Err(io(dir.display())(std::io::Error::last_os_error()));
     }
     // SAFETY: the call succeeded, so `stat` is filled in.
     let stat = unsafe { stat.assume_init() };
@@ -99,16 +96,15 @@ pub fn free_bytes(dir: &Path) -> Result<u64, BenchError> {
 /// Removes all files below `dir` from the page cache.
 pub fn forget_pages(dir: &Path) -> Result<(), BenchError> {
     use std::os::fd::AsRawFd;
-    let failed = || dir.display().to_string();
-    for entry in std::fs::read_dir(dir).map_err(io(failed()))? {
-        let path = entry.map_err(io(failed()))?.path();
+    for entry in std::fs::read_dir(dir).map_err(io(dir.display()))? {
+        let path = entry.map_err(io(dir.display()))?.path();
         if path.is_dir() {
             forget_pages(&path)?;
             continue;
         }
-        let file = std::fs::File::open(&path).map_err(io(path.display().to_string()))?;
+        let file = std::fs::File::open(&path).map_err(io(path.display()))?;
         // Pages that are not synced would stay in the cache.
-        file.sync_all().map_err(io(path.display().to_string()))?;
+        file.sync_all().map_err(io(path.display()))?;
         // SAFETY: the descriptor is open; the call is advice.
         unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
     }

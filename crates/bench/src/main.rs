@@ -16,6 +16,7 @@ mod echo_client;
 mod echo_server;
 mod error;
 mod figures;
+mod files;
 mod kafka;
 mod large;
 mod machine;

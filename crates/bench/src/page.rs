@@ -7,9 +7,9 @@ const END: &str = "<!-- end -->";
 
 /// Replaces the text between the line `<!-- ci/bench NAME -->` and the next line `<!-- end -->`.
 pub fn put(path: &Path, name: &str, text: &str) -> Result<(), BenchError> {
-    let whole = std::fs::read_to_string(path).map_err(io(path.display().to_string()))?;
+    let whole = std::fs::read_to_string(path).map_err(io(path.display()))?;
     let new = between(&whole, name, text).map_err(|line| BenchError::NoMarker { path: path.to_owned(), line })?;
-    std::fs::write(path, new).map_err(io(path.display().to_string()))
+    std::fs::write(path, new).map_err(io(path.display()))
 }
 
 /// # Errors

@@ -6,22 +6,19 @@ mod page;
 mod place;
 mod servers;
 
+use crate::aims::{Aim, exit_code};
 use crate::args::Peers;
-use crate::error::{BenchError, io};
+use crate::error::BenchError;
 use crate::figures::Figures;
-use crate::machine::{Machine, in_path};
+use crate::files;
+use crate::machine::Machine;
 use crate::process::Programs;
-use crate::table;
-use place::{Point, What};
+use place::{Point, Round, SIZES, What};
 use serde::Serialize;
 use servers::{Found, Running};
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use tempfile::TempDir;
 
-pub type Round = BTreeMap<Point, Figures>;
-
-const SIZES: [u32; 2] = [1024, 100];
 const IN_FLIGHT: [u32; 4] = [1, 64, 256, 1024];
 /// The producer fills its batches only with so many records in flight. The systems of its aims get as many.
 const MOST_IN_FLIGHT: (u32, [What; 3]) = (4096, [What::SeedlogProducer, What::Etcd, What::NatsR3]);
@@ -31,24 +28,21 @@ struct Raw<'a> {
     machine: &'a Machine,
     /// The labels and figures of all rows, for each round.
     rounds: Vec<Vec<(String, &'a Figures)>>,
-    aims: &'a [crate::aims::Aim],
+    aims: &'a [Aim],
 }
 
 pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
-    std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
-    let bench = std::env::current_exe().map_err(io("the path of this program"))?;
-    let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: in_path("redis-server") };
-    let mut machine = Machine::inspect(&args.dir, &programs)?;
-    let scratch = tempfile::Builder::new().prefix("seedlog-peers-").tempdir_in(&args.dir);
-    let scratch = scratch.map_err(io(format!("a directory in {}", args.dir.display())))?;
+    let programs = Programs::find(&args.common.seedlog)?;
+    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
+    let scratch = files::scratch(&args.common.dir)?;
     let found = Found::inspect(scratch.path())?;
 
     let mut rounds: Vec<Round> = Vec::new();
     let mut left_out = Vec::new();
-    for number in 0..args.rounds {
+    for number in 0..args.common.rounds {
         let mut round = Round::new();
         for size in SIZES {
-            eprintln!("round {} of {}, records of {size} bytes", number + 1, args.rounds);
+            eprintln!("round {} of {}, records of {size} bytes", number + 1, args.common.rounds);
             round.extend(measure(args, &programs, &found, &scratch, size, number, &mut left_out)?);
         }
         rounds.push(round);
@@ -62,12 +56,12 @@ pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
         crate::page::put(path, "peers", &text)?;
     }
     if let Some(path) = &args.json {
-        let raw = Raw { machine: &machine, rounds: rounds.iter().map(labelled).collect(), aims: &aims };
-        let raw = serde_json::to_vec_pretty(&raw).expect("numbers and strings always encode");
-        std::fs::write(path, raw).map_err(io(path.display().to_string()))?;
+        files::write_json(
+            path,
+            &Raw { machine: &machine, rounds: rounds.iter().map(labelled).collect(), aims: &aims },
+        )?;
     }
-    let missed = aims.iter().any(|aim| !aim.is_met());
-    Ok(if args.strict && missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(exit_code(&aims, args.common.strict))
 }
 
 fn labelled(round: &Round) -> Vec<(String, &Figures)> {
@@ -84,7 +78,7 @@ fn measure(
     round: u32,
     left_out: &mut Vec<String>,
 ) -> Result<Round, BenchError> {
-    let fresh = tempfile::tempdir_in(scratch.path()).map_err(io(scratch.path().display().to_string()))?;
+    let fresh = files::scratch(scratch.path())?;
     let mut running = Running::start(programs, found, fresh.path())?;
     let mut measured = Round::new();
     let writes = IN_FLIGHT.iter().flat_map(|many| turned(&What::WRITES, round).map(|what| (Some(*many), what)));
@@ -111,21 +105,4 @@ fn measure(
 fn turned(all: &[What], round: u32) -> impl Iterator<Item = What> {
     let first = round as usize % all.len();
     all[first..].iter().chain(&all[..first]).copied()
-}
-
-/// The record size for a heading.
-fn size_label(size: u32) -> String {
-    match size {
-        1024 => "1 KiB".to_owned(),
-        size => format!("{size} B"),
-    }
-}
-
-/// The rows of one table.
-fn rows(rounds: &[Round], wanted: impl Fn(&Point) -> bool) -> String {
-    let only: Vec<Round> = rounds
-        .iter()
-        .map(|round| round.iter().filter(|(point, _)| wanted(point)).map(|(p, f)| (*p, f.clone())).collect())
-        .collect();
-    table::points(&only, |point| point.label())
 }

@@ -4,6 +4,7 @@
 use crate::args::Shape;
 use crate::error::{BenchError, io};
 use crate::figures::Figures;
+use clap::ValueEnum as _;
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ pub struct Server {
     pids: Vec<u32>,
     program: String,
     /// What the server wrote to stderr, shown if it fails.
-    complaints: Arc<Mutex<String>>,
+    errors: Arc<Mutex<String>>,
     pub addr: String,
     /// The time from the start of the process until it was ready.
     pub ready_after: Duration,
@@ -45,6 +46,19 @@ pub struct Programs {
     pub seedlog: PathBuf,
     pub bench: PathBuf,
     pub redis: Option<PathBuf>,
+}
+
+impl Programs {
+    pub fn find(seedlog: &Path) -> Result<Programs, BenchError> {
+        let bench = std::env::current_exe().map_err(io("the path of this program"))?;
+        Ok(Programs { seedlog: seedlog.to_owned(), bench, redis: in_path("redis-server") })
+    }
+}
+
+/// Finds a program in PATH.
+pub fn in_path(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    std::env::split_paths(&path).map(|dir| dir.join(program)).find(|candidate| candidate.is_file())
 }
 
 impl Server {
@@ -112,11 +126,11 @@ impl Server {
         let started = Instant::now();
         let mut server = Server::spawn(command.stdout(Stdio::piped()), program)?;
         let stdout = server.child.stdout.take().expect("it was piped");
-        let (said, lines) = mpsc::channel();
+        let (sender, lines) = mpsc::channel();
         // Read the output to its end, so that the server never blocks on a full pipe.
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                let _ = said.send(line);
+                let _ = sender.send(line);
             }
         });
         let deadline = started + READY_MAX;
@@ -157,18 +171,18 @@ impl Server {
         let child = command.stderr(Stdio::piped()).spawn();
         let mut child = child.map_err(|error| BenchError::Start { program: program.clone(), error })?;
         let mut stderr = child.stderr.take().expect("it was piped");
-        let complaints = Arc::new(Mutex::new(String::new()));
+        let errors = Arc::new(Mutex::new(String::new()));
         std::thread::spawn({
-            let complaints = complaints.clone();
+            let errors = errors.clone();
             move || {
                 let mut bytes = [0; 4096];
                 while let Ok(read @ 1..) = stderr.read(&mut bytes) {
-                    complaints.lock().expect("no holder panics").push_str(&String::from_utf8_lossy(&bytes[..read]));
+                    errors.lock().expect("no holder panics").push_str(&String::from_utf8_lossy(&bytes[..read]));
                 }
             }
         });
         let pids = vec![child.id()];
-        Ok(Server { child, pids, program, complaints, addr: String::new(), ready_after: Duration::ZERO })
+        Ok(Server { child, pids, program, errors, addr: String::new(), ready_after: Duration::ZERO })
     }
 
     pub fn pid(&self) -> u32 {
@@ -182,11 +196,6 @@ impl Server {
             Some(status) => Err(self.ended(status)),
             None => Ok(()),
         }
-    }
-
-    /// The server's processor time, user and system. `None` if the system does not provide it.
-    fn cpu(&self) -> Option<Duration> {
-        self.pids.iter().map(|pid| cpu(*pid)).sum()
     }
 
     /// Runs `client` against this server, and adds the server's processor time per record to the figures.
@@ -204,7 +213,7 @@ impl Server {
     }
 
     fn ended(&self, status: ExitStatus) -> BenchError {
-        let stderr = self.complaints.lock().expect("no holder panics").trim_end().to_owned();
+        let stderr = self.errors.lock().expect("no holder panics").trim_end().to_owned();
         BenchError::Ended { program: self.program.clone(), status: status.to_string(), stderr }
     }
 }
@@ -219,20 +228,16 @@ impl Drop for Server {
 
 /// Runs `client` against these servers, and adds their total processor time per record to the figures.
 pub fn measured(servers: &[Server], client: &mut Command) -> Result<Figures, BenchError> {
-    let cpu = || servers.iter().map(Server::cpu).sum::<Option<Duration>>();
+    let cpu = || servers.iter().flat_map(|server| &server.pids).map(|pid| cpu(*pid)).sum::<Option<Duration>>();
     let before = cpu();
     let mut figures: Figures = finished(client)?;
     let records = figures.records + figures.warm_up_records;
-    figures.server_cpu_us = match (before, cpu()) {
-        (Some(before), Some(after)) if records > 0 => {
-            Some(after.saturating_sub(before).as_secs_f64() * 1e6 / records as f64)
-        }
-        _ => None,
-    };
+    let used = before.zip(cpu()).filter(|_| records > 0).map(|(before, after)| after.saturating_sub(before));
+    figures.server_cpu_us = used.map(|used| used.as_secs_f64() * 1e6 / records as f64);
     Ok(figures)
 }
 
-/// The processor time of a process, user and system.
+/// The processor time of a process, user and system. `None` if the system does not provide it.
 fn cpu(pid: u32) -> Option<Duration> {
     let mut id = 0;
     // SAFETY: the call only fills in `id`.
@@ -282,12 +287,12 @@ pub fn free_ports(distances: &[u16]) -> Result<u16, BenchError> {
     Err(io("free ports on 127.0.0.1")(failed.unwrap_or_else(|| std::io::ErrorKind::AddrInUse.into())))
 }
 
-/// Runs a program to its end.
-pub fn succeeded(command: &mut Command) -> Result<(), BenchError> {
+/// Runs a program to its end, and returns its stdout.
+pub fn succeeded(command: &mut Command) -> Result<Vec<u8>, BenchError> {
     let program = format!("{command:?}");
     let output = command.output().map_err(|error| BenchError::Start { program: program.clone(), error })?;
     if output.status.success() {
-        return Ok(());
+        return Ok(output.stdout);
     }
     let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
     Err(BenchError::Ended { program, status: output.status.to_string(), stderr })
@@ -295,16 +300,10 @@ pub fn succeeded(command: &mut Command) -> Result<(), BenchError> {
 
 /// Runs a client to its end and returns its figures.
 pub fn finished(client: &mut Command) -> Result<Figures, BenchError> {
-    let program = format!("{client:?}");
-    let output = client.stdin(Stdio::null()).output();
-    let output = output.map_err(|error| BenchError::Start { program: program.clone(), error })?;
-    if !output.status.success() {
-        let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
-        return Err(BenchError::Ended { program, status: output.status.to_string(), stderr });
-    }
-    serde_json::from_slice(&output.stdout).map_err(|_| BenchError::Unexpected {
-        program,
-        said: String::from_utf8_lossy(&output.stdout).into_owned(),
+    let stdout = succeeded(client.stdin(Stdio::null()))?;
+    serde_json::from_slice(&stdout).map_err(|_| BenchError::Unexpected {
+        program: format!("{client:?}"),
+        output: String::from_utf8_lossy(&stdout).into_owned(),
         wanted: "what was measured, as JSON",
     })
 }
@@ -326,24 +325,15 @@ impl Load {
     /// A client of this program.
     pub fn of(&self, programs: &Programs, client: &str, addr: &str) -> Command {
         let mut command = Command::new(&programs.bench);
-        let shape = match self.shape {
-            Shape::Unary => "unary",
-            Shape::Stream => "stream",
-            Shape::Consume => "consume",
-        };
-        command.args([client, "--warm-up", WARM_UP, "--shape", shape, "--batch", &self.batch.to_string()]);
+        let shape = self.shape.to_possible_value().expect("no shape is hidden");
+        command.args([client, "--warm-up", WARM_UP, "--shape", shape.get_name(), "--batch", &self.batch.to_string()]);
         command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
         command.args(["--seconds", &self.seconds.as_secs_f64().to_string()]);
         command
     }
 
     pub fn seedlog(&self, programs: &Programs, addr: &str) -> Command {
-        let mode = match (self.shape, self.batch) {
-            (Shape::Unary, _) => "unary",
-            (Shape::Stream, 1) => "stream",
-            (Shape::Stream, _) => "batch",
-            (Shape::Consume, _) => "consume",
-        };
+        let mode = self.shape.mode(self.batch);
         let mut command = self.seedlog_in_mode(programs, addr, mode);
         if let "batch" | "consume" = mode {
             command.args(["--batch", &self.batch.to_string()]);

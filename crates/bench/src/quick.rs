@@ -3,6 +3,7 @@
 
 use crate::args::{Quick, Shape};
 use crate::error::{BenchError, io};
+use crate::files::scratch;
 use crate::process::{Programs, Server, finished, seedlog_bench, succeeded};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -37,22 +38,19 @@ const LOADS: [Load; 5] = [
 type Counts = BTreeMap<String, f64>;
 
 pub fn run(args: &Quick) -> Result<ExitCode, BenchError> {
-    std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
-    let dir = tempfile::Builder::new().prefix("seedlog-quick-").tempdir_in(&args.dir);
-    let dir = dir.map_err(io(format!("a directory in {}", args.dir.display())))?;
+    let dir = scratch(&args.dir)?;
     let counted = count(args, dir.path())?;
     if args.update {
-        std::fs::write(&args.figures, kept(&counted)).map_err(io(args.figures.display().to_string()))?;
+        std::fs::write(&args.figures, kept(&counted)).map_err(io(args.figures.display()))?;
     }
-    let before = std::fs::read_to_string(&args.figures).map_err(io(args.figures.display().to_string()))?;
+    let before = std::fs::read_to_string(&args.figures).map_err(io(args.figures.display()))?;
     let (table, worse) = compare(&parse(&before), &counted);
     print!("{table}");
     Ok(if worse { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 fn count(args: &Quick, dir: &Path) -> Result<Counts, BenchError> {
-    let bench = std::env::current_exe().map_err(io("the path of this program"))?;
-    let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: None };
+    let programs = Programs::find(&args.seedlog)?;
     let out = dir.join("callgrind.out");
     let mut command = Command::new("valgrind");
     command.arg("--tool=callgrind").arg(format!("--callgrind-out-file={}", out.display()));
@@ -75,10 +73,10 @@ fn count(args: &Quick, dir: &Path) -> Result<Counts, BenchError> {
         finished(&mut client(&programs, &node.addr, load, load.records))?;
         gdb("dump")?;
         let dump = out.with_extension(format!("out.{}", number + 1));
-        let text = std::fs::read_to_string(&dump).map_err(io(dump.display().to_string()))?;
+        let text = std::fs::read_to_string(&dump).map_err(io(dump.display()))?;
         let total = total(&text).ok_or_else(|| BenchError::Unexpected {
             program: "callgrind".to_owned(),
-            said: dump.display().to_string(),
+            output: dump.display().to_string(),
             wanted: "a dump with a line `totals:`",
         })?;
         counts.insert(load.name.to_owned(), total as f64 / f64::from(load.records));
@@ -90,13 +88,7 @@ fn client(programs: &Programs, addr: &str, load: &Load, records: u32) -> Command
     let mut command = seedlog_bench(programs);
     command.args(["--warm-up", "0", "--addr", addr, "--size", &SIZE.to_string(), "--count", &records.to_string()]);
     command.args(["--in-flight", &load.in_flight.to_string()]);
-    let mode = match (load.shape, load.batch) {
-        (Shape::Unary, _) => "unary",
-        (Shape::Stream, 1) => "stream",
-        (Shape::Stream, _) => "batch",
-        (Shape::Consume, _) => "consume",
-    };
-    command.args(["--mode", mode]);
+    command.args(["--mode", load.shape.mode(load.batch)]);
     if load.batch > 1 {
         command.args(["--batch", &load.batch.to_string()]);
     }

@@ -1,13 +1,14 @@
 //! Measures everything in rounds, so that a slow change of the machine affects all figures alike.
 
-use crate::aims::{self, Aim};
+use crate::aims::{self, Aim, exit_code};
 use crate::args::{Run, Shape};
-use crate::error::{BenchError, io};
+use crate::error::BenchError;
 use crate::figures::Figures;
-use crate::machine::{self, Machine};
-use crate::points::{Point, Round};
+use crate::machine::Machine;
+use crate::points::Point::{self, *};
+use crate::points::Round;
 use crate::process::{Load, Programs, Server, fill, finished, with_tls};
-use crate::{large, table};
+use crate::{files, large, table};
 use serde::Serialize;
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -25,15 +26,13 @@ const READ_FROM: u64 = 100_000;
 impl Point {
     fn load(self, args: &Run) -> Load {
         let (shape, in_flight, batch) = match self {
-            Point::EchoUnary1 | Point::SeedlogUnary1 => (Shape::Unary, 1, 1),
-            Point::EchoUnary64 | Point::SeedlogUnary64 => (Shape::Unary, MANY, 1),
-            Point::EchoBatch | Point::SeedlogBatch | Point::SeedlogTlsBatch => (Shape::Stream, MANY, BATCH),
-            Point::EchoConsume | Point::SeedlogConsume => (Shape::Consume, 1, READ),
-            Point::Redis1 => (Shape::Stream, 1, 1),
-            Point::EchoStream64 | Point::SeedlogStream64 | Point::SeedlogTlsStream64 | Point::Redis64 => {
-                (Shape::Stream, MANY, 1)
-            }
-            Point::SyncGrown | Point::SyncPrewritten | Point::SyncBatches => (Shape::Unary, 1, 1),
+            EchoUnary1 | SeedlogUnary1 => (Shape::Unary, 1, 1),
+            EchoUnary64 | SeedlogUnary64 => (Shape::Unary, MANY, 1),
+            EchoBatch | SeedlogBatch | SeedlogTlsBatch => (Shape::Stream, MANY, BATCH),
+            EchoConsume | SeedlogConsume => (Shape::Consume, 1, READ),
+            Redis1 => (Shape::Stream, 1, 1),
+            EchoStream64 | SeedlogStream64 | SeedlogTlsStream64 | Redis64 => (Shape::Stream, MANY, 1),
+            SyncGrown | SyncPrewritten | SyncBatches => (Shape::Unary, 1, 1),
         };
         Load { shape, in_flight, size: args.size, batch, seconds: args.seconds }
     }
@@ -48,17 +47,14 @@ struct Raw<'a> {
 }
 
 pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
-    std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
-    let bench = std::env::current_exe().map_err(io("the path of this program"))?;
-    let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: machine::in_path("redis-server") };
-    let mut machine = Machine::inspect(&args.dir, &programs)?;
-    let scratch = tempfile::Builder::new().prefix("seedlog-bench-").tempdir_in(&args.dir);
-    let scratch = scratch.map_err(io(format!("a directory in {}", args.dir.display())))?;
+    let programs = Programs::find(&args.common.seedlog)?;
+    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
+    let scratch = files::scratch(&args.common.dir)?;
 
     let mut rounds = Vec::new();
     if !args.large_only {
-        for number in 1..=args.rounds {
-            eprintln!("round {number} of {}", args.rounds);
+        for number in 1..=args.common.rounds {
+            eprintln!("round {number} of {}", args.common.rounds);
             rounds.push(round(args, &programs, &scratch)?);
         }
     }
@@ -77,19 +73,15 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
     page += &table::aims(&aims);
     print!("{page}");
     if let Some(path) = &args.json {
-        let raw = Raw { machine: &machine, rounds: &rounds, large: large.as_ref(), aims: &aims };
-        let raw = serde_json::to_vec_pretty(&raw).expect("numbers and strings always encode");
-        std::fs::write(path, raw).map_err(io(path.display().to_string()))?;
+        files::write_json(path, &Raw { machine: &machine, rounds: &rounds, large: large.as_ref(), aims: &aims })?;
     }
-    let missed = aims.iter().any(|aim| !aim.is_met());
-    Ok(if args.strict && missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(exit_code(&aims, args.common.strict))
 }
 
 /// Measures each point once, with new servers and files. Points that are compared follow each other.
 fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, BenchError> {
-    let fresh = tempfile::tempdir_in(scratch.path()).map_err(io(scratch.path().display().to_string()))?;
-    let (node_dir, redis_dir) = (fresh.path().join("node"), fresh.path().join("redis"));
-    std::fs::create_dir(&redis_dir).map_err(io(redis_dir.display().to_string()))?;
+    let fresh = files::scratch(scratch.path())?;
+    let (node_dir, redis_dir) = (fresh.path().join("node"), files::new_dir(fresh.path(), "redis")?);
     let echo = Server::echo(programs)?;
     let node = Server::node(programs, &node_dir)?;
     let tls_dir = fresh.path().join("tls");
@@ -100,55 +92,33 @@ fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, Be
     let mut measure = |point: Point| -> Result<(), BenchError> {
         let load = point.load(args);
         let figures = match point {
-            Point::SyncGrown => sync(args, programs, fresh.path(), args.size, false)?,
-            Point::SyncPrewritten => sync(args, programs, fresh.path(), args.size, true)?,
-            Point::SyncBatches => sync(args, programs, fresh.path(), SYNCED_BATCHES * BATCH * args.size, false)?,
-            Point::EchoUnary1 | Point::EchoUnary64 | Point::EchoStream64 | Point::EchoBatch | Point::EchoConsume => {
+            SyncGrown => sync(args, programs, fresh.path(), args.size, false)?,
+            SyncPrewritten => sync(args, programs, fresh.path(), args.size, true)?,
+            SyncBatches => sync(args, programs, fresh.path(), SYNCED_BATCHES * BATCH * args.size, false)?,
+            EchoUnary1 | EchoUnary64 | EchoStream64 | EchoBatch | EchoConsume => {
                 echo.measured(&mut load.of(programs, "echo-client", &echo.addr))?
             }
-            Point::Redis1 | Point::Redis64 => match &redis {
+            Redis1 | Redis64 => match &redis {
                 Some(redis) => redis.measured(&mut load.of(programs, "redis-client", &redis.addr))?,
                 None => return Ok(()),
             },
-            Point::SeedlogUnary1
-            | Point::SeedlogUnary64
-            | Point::SeedlogStream64
-            | Point::SeedlogBatch
-            | Point::SeedlogConsume => node.measured(&mut load.seedlog(programs, &node.addr))?,
-            Point::SeedlogTlsStream64 | Point::SeedlogTlsBatch => {
+            SeedlogUnary1 | SeedlogUnary64 | SeedlogStream64 | SeedlogBatch | SeedlogConsume => {
+                node.measured(&mut load.seedlog(programs, &node.addr))?
+            }
+            SeedlogTlsStream64 | SeedlogTlsBatch => {
                 tls_node.measured(with_tls(&mut load.seedlog(programs, &tls_node.addr), &tls_dir))?
             }
         };
         round.insert(point, figures);
         Ok(())
     };
-    for point in [
-        Point::SyncGrown,
-        Point::SyncPrewritten,
-        Point::EchoUnary1,
-        Point::SeedlogUnary1,
-        Point::Redis1,
-        Point::EchoUnary64,
-        Point::SeedlogUnary64,
-        Point::EchoStream64,
-        Point::SeedlogStream64,
-        Point::SeedlogTlsStream64,
-        Point::Redis64,
-    ] {
-        measure(point)?;
-    }
+    [SyncGrown, SyncPrewritten, EchoUnary1, SeedlogUnary1, Redis1].into_iter().try_for_each(&mut measure)?;
+    [EchoUnary64, SeedlogUnary64].into_iter().try_for_each(&mut measure)?;
+    [EchoStream64, SeedlogStream64, SeedlogTlsStream64, Redis64].into_iter().try_for_each(&mut measure)?;
     // Before the batches, so that the tail reads entries with one record each.
     fill(programs, &node.addr, READ_FROM, args.size, 1)?;
-    for point in [
-        Point::EchoConsume,
-        Point::SeedlogConsume,
-        Point::EchoBatch,
-        Point::SyncBatches,
-        Point::SeedlogBatch,
-        Point::SeedlogTlsBatch,
-    ] {
-        measure(point)?;
-    }
+    [EchoConsume, SeedlogConsume].into_iter().try_for_each(&mut measure)?;
+    [EchoBatch, SyncBatches, SeedlogBatch, SeedlogTlsBatch].into_iter().try_for_each(&mut measure)?;
     Ok(round)
 }
 

@@ -3,24 +3,22 @@
 use crate::aims::{Aim, Spread, Wanted};
 use crate::args::Run;
 use crate::figures::Figures;
-use crate::large::Large;
+use crate::large::{Appends, Large};
 use crate::machine::Machine;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 pub fn machine(machine: &Machine, args: &Run) -> String {
-    let Machine { cpu, cpus, kernel, file_system, seedlog, redis, load } = machine;
+    let Machine { cpu, cpus, kernel, file_system, seedlog, redis, load: [before, after] } = machine;
     let redis = match redis {
         Some(version) => format!("Redis {version}"),
         None => "Redis left out: no redis-server in PATH (Debian: apt-get install redis-server)".to_owned(),
     };
     format!(
-        "{cpu}, {cpus} processors; Linux {kernel}; {file_system}; load {} before, {} after\n\
+        "{cpu}, {cpus} processors; Linux {kernel}; {file_system}; load {before} before, {after} after\n\
          seedlog {seedlog}; {redis}\n\
          {} rounds of {} s each, records of {} bytes; medians, in brackets least and most\n\n",
-        load[0],
-        load[1],
-        args.rounds,
+        args.common.rounds,
         args.seconds.as_secs_f64(),
         args.size,
     )
@@ -61,22 +59,19 @@ fn row(all: &[&Figures]) -> String {
 
 pub fn large(large: &Large) -> String {
     let mut out = format!("| a log of {:.1} GB | median (least..most) |\n|---|--:|\n", large.bytes as f64 / 1e9);
+    let appends = |value: fn(&Appends) -> f64| large.appends.iter().map(value).collect::<Vec<f64>>();
     for (what, values) in [
         ("opened, not in the page cache, s", &large.opened_cold),
         ("opened, in the page cache, s", &large.opened_warm),
         ("opened after kill -9, in the page cache, s", &large.opened_after_kill),
         ("for comparison: a log of 0.1 GB opened, in the page cache, s", &large.opened_small),
+        ("append p50 at 1 in flight, us", &appends(|round| round.large_1.p50_us)),
+        ("the same at 0.1 GB, us", &appends(|round| round.small_1.p50_us)),
+        ("stream at 64 in flight, records/s", &appends(|round| round.large_64.records_per_s)),
+        ("the same at 0.1 GB, records/s", &appends(|round| round.small_64.records_per_s)),
     ] {
         let _ = writeln!(out, "| {what} | {} |", Spread::of(values).map_or("-".to_owned(), with_spread));
     }
-    let append = |value: &dyn Fn(&crate::large::Appends) -> f64| {
-        let values: Vec<f64> = large.appends.iter().map(value).collect();
-        Spread::of(&values).map_or("-".to_owned(), with_spread)
-    };
-    let _ = writeln!(out, "| append p50 at 1 in flight, us | {} |", append(&|round| round.large_1.p50_us));
-    let _ = writeln!(out, "| the same at 0.1 GB, us | {} |", append(&|round| round.small_1.p50_us));
-    let _ = writeln!(out, "| stream at 64 in flight, records/s | {} |", append(&|round| round.large_64.records_per_s));
-    let _ = writeln!(out, "| the same at 0.1 GB, records/s | {} |", append(&|round| round.small_64.records_per_s));
     out + "\n"
 }
 

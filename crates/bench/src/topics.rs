@@ -1,12 +1,12 @@
 //! Measures what many partitions, idle topics and waiting tails cost one node.
 
-use crate::aims::{Aim, Wanted};
+use crate::aims::{Aim, Wanted, exit_code};
 use crate::args::{Shape, Topics};
 use crate::error::{BenchError, io};
 use crate::machine::Machine;
 use crate::process::{Load, Programs, Server};
 use crate::topics_client::TopicsClient;
-use crate::{page, table};
+use crate::{files, page, table};
 use std::process::ExitCode;
 use tempfile::TempDir;
 
@@ -19,13 +19,11 @@ const TAILS: u32 = 1000;
 const TAILED_TOPICS: u32 = 100;
 
 pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
-    std::fs::create_dir_all(&args.dir).map_err(io(args.dir.display().to_string()))?;
-    let bench = std::env::current_exe().map_err(io("the path of this program"))?;
-    let programs = Programs { seedlog: args.seedlog.clone(), bench, redis: None };
-    let mut machine = Machine::inspect(&args.dir, &programs)?;
+    let programs = Programs::find(&args.common.seedlog)?;
+    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
     let mut rounds = Rounds { args, programs, aims: Vec::new() };
-    for number in 1..=args.rounds {
-        eprintln!("round {number} of {}", args.rounds);
+    for number in 1..=args.common.rounds {
+        eprintln!("round {number} of {}", args.common.rounds);
         rounds.partitions("batches of 64", 64)?;
         rounds.partitions("single records", 1)?;
         rounds.idle_topics()?;
@@ -33,13 +31,12 @@ pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
     }
     machine.inspect_again();
     let (machine, table) = (machine.summary(), table::aims(&rounds.aims));
-    let text = format!("{machine}.\n{} rounds; medians, in brackets least and most.\n\n{table}", args.rounds);
+    let text = format!("{machine}.\n{} rounds; medians, in brackets least and most.\n\n{table}", args.common.rounds);
     print!("{text}");
     if let Some(path) = &args.page {
         page::put(path, "topics", &text)?;
     }
-    let missed = rounds.aims.iter().any(|aim| !aim.is_met());
-    Ok(if args.strict && missed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(exit_code(&rounds.aims, args.common.strict))
 }
 
 struct Rounds<'a> {
@@ -118,8 +115,7 @@ impl Rounds<'_> {
     }
 
     fn new_node(&self) -> Result<(TempDir, Server), BenchError> {
-        let dir = tempfile::Builder::new().prefix("seedlog-topics-").tempdir_in(&self.args.dir);
-        let dir = dir.map_err(io(format!("a directory in {}", self.args.dir.display())))?;
+        let dir = files::scratch(&self.args.common.dir)?;
         let node = Server::node(&self.programs, dir.path())?;
         Ok((dir, node))
     }
@@ -143,7 +139,8 @@ impl Rounds<'_> {
 /// The resident memory of the node's process.
 fn memory_mib(node: &Server) -> Result<f64, BenchError> {
     let file = format!("/proc/{}/status", node.pid());
-    let said = std::fs::read_to_string(&file).map_err(io(&file))?;
-    let kib = said.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB")?.trim().parse::<f64>().ok());
-    kib.map(|kib| kib / 1024.0).ok_or(BenchError::Unexpected { program: file, said, wanted: "a line VmRSS" })
+    let output = std::fs::read_to_string(&file).map_err(io(&file))?;
+    let kib =
+        output.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB")?.trim().parse::<f64>().ok());
+    kib.map(|kib| kib / 1024.0).ok_or(BenchError::Unexpected { program: file, output, wanted: "a line VmRSS" })
 }

@@ -1,7 +1,6 @@
 //! The aims for the comparison with other servers: ratios of figures of the same round.
 
-use super::place::{Point, What, fastest};
-use super::{Round, SIZES, size_label};
+use super::place::{Point, Round, SIZES, What, fastest, size_label};
 use crate::aims::{Aim, Wanted};
 use crate::figures::Figures;
 

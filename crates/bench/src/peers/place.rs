@@ -1,9 +1,13 @@
 //! The servers and the kinds of load that are measured.
 
-use super::{Round, size_label};
 use crate::aims::Spread;
-use std::collections::BTreeSet;
+use crate::figures::Figures;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+
+pub type Round = BTreeMap<Point, Figures>;
+
+pub const SIZES: [u32; 2] = [1024, 100];
 
 /// A server, and how it is called. In the order of the tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,4 +94,9 @@ impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", size_label(self.size), self.label())
     }
+}
+
+/// The record size for a heading.
+pub fn size_label(size: u32) -> String {
+    if size == 1024 { "1 KiB".to_owned() } else { format!("{size} B") }
 }

@@ -4,8 +4,9 @@ use super::place::{Point, What};
 use crate::args::Shape;
 use crate::error::{BenchError, io};
 use crate::figures::Figures;
-use crate::machine::{in_path, said};
-use crate::process::{Load, Programs, Server, finished, free_ports, measured};
+use crate::files::new_dir;
+use crate::machine::stdout_of;
+use crate::process::{Load, Programs, Server, finished, free_ports, in_path, measured, succeeded};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -38,7 +39,7 @@ impl Found {
         let nats_sync = nats.as_ref().map(|nats| nats_sync(nats, scratch)).transpose()?.flatten();
         let version = |name: &str, program: &Option<PathBuf>, flag: &str| match program {
             Some(program) => {
-                let line = said(Command::new(program).arg(flag));
+                let line = stdout_of(Command::new(program).arg(flag));
                 let first = line.lines().next().unwrap_or_default();
                 format!("{name} {}", first.rsplit([' ', 'v']).next().unwrap_or_default())
             }
@@ -60,19 +61,18 @@ impl Found {
 fn nats_sync(nats: &Path, scratch: &Path) -> Result<Option<NatsSync>, BenchError> {
     let config = scratch.join("sync.conf");
     let text = format!("jetstream {{ store_dir: \"{}\", sync_interval: always }}\n", scratch.join("never").display());
-    std::fs::write(&config, text).map_err(io(config.display().to_string()))?;
-    if succeeds(Command::new(nats).arg("-t").arg("-c").arg(&config)) {
+    std::fs::write(&config, text).map_err(io(config.display()))?;
+    if succeeded(Command::new(nats).arg("-t").arg("-c").arg(&config)).is_ok() {
         return Ok(Some(NatsSync::Setting));
     }
-    let dir = scratch.join("synced");
-    std::fs::create_dir(&dir).map_err(io(dir.display().to_string()))?;
-    Ok(succeeds(Command::new("chattr").arg("+S").arg(&dir)).then_some(NatsSync::Attribute))
+    Ok(sync_each_write(&new_dir(scratch, "synced")?).ok().map(|()| NatsSync::Attribute))
 }
 
-fn succeeds(command: &mut Command) -> bool {
-    command.output().is_ok_and(|output| output.status.success())
+fn sync_each_write(dir: &Path) -> Result<(), BenchError> {
+    succeeded(Command::new("chattr").arg("+S").arg(dir)).map(drop)
 }
 
+#[derive(Default)]
 pub struct Running {
     seedlog: Vec<Server>,
     etcd: Vec<Server>,
@@ -84,29 +84,22 @@ pub struct Running {
 impl Running {
     /// Starts etcd and NATS first, because their clusters need time to elect a leader.
     pub fn start(programs: &Programs, found: &Found, dir: &Path) -> Result<Running, BenchError> {
-        let made = |name: &str| {
-            let dir = dir.join(name);
-            std::fs::create_dir(&dir).map_err(io(dir.display().to_string()))?;
-            Ok::<_, BenchError>(dir)
-        };
-        let etcd_nodes = match &found.etcd {
-            Some(program) => etcd(program, &made("etcd")?)?,
-            None => Vec::new(),
-        };
-        let nats_nodes = match &found.nats {
-            Some(program) => nats(program, &made("nats")?, None)?,
-            None => Vec::new(),
-        };
-        let nats_synced = match (&found.nats, found.nats_sync) {
-            (Some(program), Some(sync)) => nats(program, &made("nats-synced")?, Some(sync))?,
-            _ => Vec::new(),
-        };
-        let redis = match &programs.redis {
-            Some(program) => vec![Server::redis(program, &made("redis")?)?],
-            None => Vec::new(),
-        };
-        let seedlog = Server::cluster(programs, &made("seedlog")?)?;
-        Ok(Running { seedlog: vec![seedlog], etcd: etcd_nodes, nats: nats_nodes, nats_synced, redis })
+        let made = |name| new_dir(dir, name);
+        let mut running = Running::default();
+        if let Some(program) = &found.etcd {
+            running.etcd = etcd(program, &made("etcd")?)?;
+        }
+        if let Some(program) = &found.nats {
+            running.nats = nats(program, &made("nats")?, None)?;
+            if found.nats_sync.is_some() {
+                running.nats_synced = nats(program, &made("nats-synced")?, found.nats_sync)?;
+            }
+        }
+        if let Some(program) = &programs.redis {
+            running.redis.push(Server::redis(program, &made("redis")?)?);
+        }
+        running.seedlog.push(Server::cluster(programs, &made("seedlog")?)?);
+        Ok(running)
     }
 
     /// `None` if the server is not installed.
@@ -161,9 +154,13 @@ impl Running {
     }
 }
 
+/// For each node, a port for clients and one for the other nodes.
+fn ports() -> Result<Vec<(u16, u16)>, BenchError> {
+    (0..NODES).map(|_| free_ports(&[0, 1]).map(|port| (port, port + 1))).collect()
+}
+
 fn etcd(program: &Path, dir: &Path) -> Result<Vec<Server>, BenchError> {
-    let ports: Vec<(u16, u16)> =
-        (0..NODES).map(|_| free_ports(&[0, 1]).map(|port| (port, port + 1))).collect::<Result<_, _>>()?;
+    let ports = ports()?;
     let name = |node: usize| format!("e{node}");
     let peers = ports.iter().enumerate().map(|(node, (_, peer))| format!("{}=http://127.0.0.1:{peer}", name(node)));
     let peers = peers.collect::<Vec<_>>().join(",");
@@ -183,12 +180,11 @@ fn etcd(program: &Path, dir: &Path) -> Result<Vec<Server>, BenchError> {
 /// `max_pending` is large enough for all messages that the consumer has not read yet. With a smaller limit, NATS would
 /// disconnect a consumer without flow control.
 fn nats(program: &Path, dir: &Path, sync: Option<NatsSync>) -> Result<Vec<Server>, BenchError> {
-    if sync == Some(NatsSync::Attribute) && !succeeds(Command::new("chattr").arg("+S").arg(dir)) {
-        return Err(io(dir.display().to_string())(std::io::Error::other("chattr +S failed")));
+    if sync == Some(NatsSync::Attribute) {
+        sync_each_write(dir)?;
     }
     let setting = if sync == Some(NatsSync::Setting) { ", sync_interval: always" } else { "" };
-    let ports: Vec<(u16, u16)> =
-        (0..NODES).map(|_| free_ports(&[0, 1]).map(|port| (port, port + 1))).collect::<Result<_, _>>()?;
+    let ports = ports()?;
     let routes = ports.iter().map(|(_, peer)| format!("\"nats://127.0.0.1:{peer}\"")).collect::<Vec<_>>().join(", ");
     let start = |(node, (client, peer)): (usize, &(u16, u16))| {
         let (addr, config) = (format!("127.0.0.1:{client}"), dir.join(format!("n{node}.conf")));
@@ -198,7 +194,7 @@ fn nats(program: &Path, dir: &Path, sync: Option<NatsSync>) -> Result<Vec<Server
              cluster {{ name: bench, listen: \"127.0.0.1:{peer}\", routes: [{routes}] }}\n",
             dir.join(format!("n{node}")).display(),
         );
-        std::fs::write(&config, text).map_err(io(config.display().to_string()))?;
+        std::fs::write(&config, text).map_err(io(config.display()))?;
         let mut command = Command::new(program);
         command.arg("-c").arg(config);
         Server::start_at(addr, command, "nats-server")
