@@ -1,5 +1,6 @@
 //! The command line: the subcommands and the global flags. The flags of a subcommand are in its own module.
 
+use crate::connect::Connection;
 use crate::logs::LogFormat;
 use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
@@ -69,7 +70,8 @@ pub enum Command {
     /// Print the values of records, one per line
     Consume(crate::consume::Consume),
     /// Say whether the cluster and each node are well
-    Status(crate::status::Status),
+    #[command(after_help = crate::status::HELP)]
+    Status(Connection),
     /// Find the problems of a cluster or a node, and suggest fixes
     Doctor(crate::doctor::Doctor),
     /// Create, list, describe, change or delete topics
@@ -112,7 +114,8 @@ pub enum TopicCommand {
     /// Create a topic
     Create(crate::topic::settings::Create),
     /// List the topics with their sizes
-    List(crate::topic::show::List),
+    #[command(after_help = crate::topic::show::LIST_HELP)]
+    List(Connection),
     /// Print a topic's settings, and the offsets of its partitions
     Describe(crate::topic::show::Describe),
     /// Change a topic's retention or partitions, or make it writable
@@ -128,7 +131,8 @@ pub enum TopicCommand {
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List the consumer groups with their lag
-    List(crate::group::show::List),
+    #[command(after_help = crate::group::show::LIST_HELP)]
+    List(Connection),
     /// Print a group's members, and the offset and the lag of each partition
     Describe(crate::group::show::Describe),
     /// Choose where a group without members goes on
@@ -140,7 +144,8 @@ pub enum GroupCommand {
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the nodes of the cluster: which one leads, and how far the others are behind
-    Nodes(crate::servers::Servers),
+    #[command(after_help = crate::servers::HELP)]
+    Nodes(Connection),
     /// Remove a node from the cluster
     Remove(crate::change::Remove),
     /// Replace a voter with another node
@@ -148,7 +153,8 @@ pub enum ClusterCommand {
     /// Make another node the leader
     TransferLeader(crate::change::TransferLeader),
     /// Raise the cluster's feature level after an upgrade of all nodes
-    RaiseLevel(crate::change::RaiseLevel),
+    #[command(after_help = crate::change::RAISE_LEVEL_HELP)]
+    RaiseLevel(Connection),
     /// Found a new cluster from the data of the last node, after a majority was lost for good
     Recover(crate::recover::Recover),
 }
@@ -156,9 +162,11 @@ pub enum ClusterCommand {
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Ask whether a node answers
-    Ping(crate::ping::Ping),
+    #[command(after_help = crate::ping::HELP)]
+    Ping(Connection),
     /// Check the log of a running node and repair damage
-    Scrub(crate::scrub::Scrub),
+    #[command(after_help = crate::scrub::HELP)]
+    Scrub(Connection),
     /// Check the data directory of a stopped node; change nothing
     Verify(crate::verify::Verify),
     /// Show or change what running nodes write to their logs
@@ -210,13 +218,9 @@ fn paragraphs(text: &str) -> String {
         }
         let is_text = |line: &str| !line.is_empty() && !line.starts_with(' ');
         let joins = before.len() >= FULL && is_text(before) && is_text(line);
-        out += if out.is_empty() {
-            ""
-        } else if joins {
-            " "
-        } else {
-            "\n"
-        };
+        if !out.is_empty() {
+            out += if joins { " " } else { "\n" };
+        }
         out += line;
         before = line;
     }

@@ -1,12 +1,11 @@
 //! `seedlog cluster remove`, `replace`, `transfer-leader` and `raise-level`: change the cluster.
 
 use crate::connect::{self, Connection, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_client::{GetServersResponse, Role, Server};
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -67,36 +66,31 @@ pub struct TransferLeader {
     pub connection: Connection,
 }
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const RAISE_LEVEL_HELP: &str = "\
 Run this command after you have upgraded all nodes. The nodes then use what is new in the log's format. Before
 that, each node can still go back to the older version; afterwards, none can. The command changes nothing if a
 member does not support the new level, and names this member. `seedlog status` shows the levels.
 
 Examples:
   seedlog cluster raise-level
-  seedlog cluster raise-level --output json | jq .feature_level")]
-pub struct RaiseLevel {
-    #[command(flatten)]
-    pub connection: Connection,
-}
+  seedlog cluster raise-level --output json | jq .feature_level";
 
-pub async fn raise_level(args: RaiseLevel, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn raise_level(connection: Connection, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&connection).await?;
     let level = client.raise_feature_level().await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
 }
 
-pub async fn remove(args: Remove, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, members } = connect::server(&args.connection).await?;
+pub async fn remove(args: Remove, format: Output) -> Exit {
+    let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
     let id = resolve(&args.server, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
 }
 
-pub async fn replace(args: Replace, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, members } = connect::server(&args.connection).await?;
+pub async fn replace(args: Replace, format: Output) -> Exit {
+    let Found { addr, client, members } = connect::node(&args.connection).await?;
     let GetServersResponse { servers, non_members } = members;
     let all = [servers, non_members].concat();
     let is_voter = |server: &Server| matches!(server.role(), Role::Leader | Role::Voter);
@@ -108,8 +102,8 @@ pub async fn replace(args: Replace, format: Output) -> Result<ExitCode, Failure>
     output::change(format, &shown, &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)))
 }
 
-pub async fn transfer_leader(args: TransferLeader, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, members } = connect::server(&args.connection).await?;
+pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
+    let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
     let to = args.server.as_deref().map(|given| resolve(given, &servers)).transpose()?;
     let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::call(&addr, error))?;

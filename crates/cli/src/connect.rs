@@ -7,7 +7,7 @@ use crate::tls::Tls;
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use seedlog_client::{Client, Cluster, ClusterOptions, GetServersResponse, Options, Server};
+use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options, Server};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ pub const ADDR: &str = "SEEDLOG_ADDR";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the only node may take to answer. There is no other node to try, and the disk may be slow.
 const ONLY_ANSWER_MAX: Duration = Duration::from_secs(60);
-/// How long the command waits at least until a server names the leader, if there is no `--timeout`.
+/// How long the command waits at least until a node names the leader, if there is no `--timeout`.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long the command waits for the other nodes at `--addr` after the first answer. It does not notice a slower
-/// server of another cluster.
+/// node of another cluster.
 const OTHER_ANSWERS_MAX: Duration = Duration::from_secs(1);
 
 /// The flags of a command that asks one node.
@@ -74,6 +74,11 @@ pub struct Found {
     pub members: GetServersResponse,
 }
 
+/// A client of the node at `addr`. It connects at its first call.
+pub fn client(addr: &str, dialer: &Dialer) -> Result<Client, BadAddress> {
+    Client::connect_with(addr, Options { dialer: dialer.clone(), ..Options::default() })
+}
+
 /// Whether the node itself gave this description: only then are the numbers set.
 pub fn is_own(server: &Server) -> bool {
     !server.version.is_empty()
@@ -89,7 +94,7 @@ pub fn own_of(answer: &GetServersResponse) -> Option<&Server> {
 ///
 /// # Errors
 /// As [`answering`] and [`check_one_cluster`].
-pub async fn server(connection: &Connection) -> Result<Found, Failure> {
+pub async fn node(connection: &Connection) -> Result<Found, Failure> {
     let mut found = answering(connection).await?;
     check_one_cluster(&found)?;
     Ok(found.remove(0))
@@ -112,8 +117,8 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
 /// # Errors
 /// If no node answers: the failure of each.
 pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
-    let options = Options { dialer: connection.tls.dialer()?, ..Options::default() };
-    let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), Client::connect_with(addr, options.clone())?)));
+    let dialer = connection.tls.dialer()?;
+    let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), client(addr, &dialer)?)));
     let ask = |(addr, client): (String, Client)| async move {
         match client.members().await {
             Ok(members) => {
@@ -148,10 +153,10 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
 /// progress.
 ///
 /// # Errors
-/// As [`server`], and if no server names a leader in time.
+/// As [`node`], and if no node names a leader in time.
 pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
-    let is_single = server(servers).await?.members.servers.len() == 1;
+    let is_single = node(servers).await?.members.servers.len() == 1;
     let default = if is_single { Duration::ZERO } else { TIMEOUT };
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };

@@ -3,7 +3,7 @@
 use crate::certs::files::{self, New};
 use crate::connect::Connection;
 use crate::doctor::{self, cluster};
-use crate::failure::Failure;
+use crate::failure::Exit;
 use crate::moment::shown;
 use crate::output::{self, Output};
 use crate::status;
@@ -12,7 +12,6 @@ use seedlog_client::Setting;
 use seedlog_runtime::clock;
 use serde_json::json;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -35,7 +34,7 @@ pub struct DebugBundle {
     pub connection: Connection,
 }
 
-pub async fn run(args: DebugBundle, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: DebugBundle, format: Output) -> Exit {
     let now = shown((clock::wall_ms() / 1000 * 1000) as i64);
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
     let cluster::Report { members, answers, findings } = cluster::examine(&args.connection, true).await?;
@@ -44,11 +43,11 @@ pub async fn run(args: DebugBundle, format: Output) -> Result<ExitCode, Failure>
     let mut add = |title: &str, content: &str| text += &format!("\n===== {title} =====\n{}\n", content.trim_end());
     add("findings", if findings.is_empty() { "none" } else { &found });
     add("status", &status::as_text(&members));
-    for doctor::found::Answer { node, said, .. } in &answers {
+    for doctor::found::Answer { node, diagnosis, .. } in &answers {
         let setting = |Setting { name, value, source }: &Setting| format!("{name} = {value}  # {source}\n");
-        add(&format!("{node}: settings"), &said.settings.iter().map(setting).collect::<String>());
-        add(&format!("{node}: log"), &said.log_lines.join("\n"));
-        add(&format!("{node}: metrics"), &said.metrics);
+        add(&format!("{node}: settings"), &diagnosis.settings.iter().map(setting).collect::<String>());
+        add(&format!("{node}: log"), &diagnosis.log_lines.join("\n"));
+        add(&format!("{node}: metrics"), &diagnosis.metrics);
     }
     // Only the user may read the log lines, until the user sends them.
     files::write(&[New::secret(path.clone(), text)], args.force)?;

@@ -1,7 +1,8 @@
 //! How a command fails: a message for stderr and an exit code.
 
 use seedlog_client::{ApiError, BadAddress, Error};
-use std::fmt::{self, Display};
+use std::fmt::Display;
+use std::process::ExitCode;
 use tonic::Code;
 
 pub const FAILED: u8 = 1;
@@ -15,7 +16,11 @@ pub const UNKNOWN_OUTCOME: u8 = 3;
 /// The exit code that shells report for a command that Ctrl-C has ended.
 pub const INTERRUPTED: u8 = 130;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// How a command ends.
+pub type Exit = Result<ExitCode, Failure>;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct Failure {
     message: String,
     exit_code: u8,
@@ -86,12 +91,6 @@ impl Failure {
 
     pub fn exit_code(&self) -> u8 {
         self.exit_code
-    }
-}
-
-impl Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
     }
 }
 

@@ -1,14 +1,12 @@
 //! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
 use crate::connect::{self, Connection, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use crate::status;
 use clap::Args;
 use futures_util::future::join_all;
-use seedlog_client::{Client, Options};
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -33,13 +31,13 @@ pub struct LogLevel {
     pub connection: Connection,
 }
 
-pub async fn run(args: LogLevel, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: LogLevel, format: Output) -> Exit {
     let LogLevel { levels, all, connection } = args;
     if !all && !levels.is_empty() && connection.addr.len() > 1 {
         let count = connection.addr.len();
         return Err(Failure::usage(format!("--addr names {count} servers: name the one to change, or use --all")));
     }
-    let Found { addr, client, members } = connect::server(&connection).await?;
+    let Found { addr, client, members } = connect::node(&connection).await?;
     let mut asked = vec![(addr.clone(), client)];
     if all {
         let dialer = connection.tls.dialer()?;
@@ -47,8 +45,8 @@ pub async fn run(args: LogLevel, format: Output) -> Result<ExitCode, Failure> {
         let members = status::all(members, &dialer).await;
         asked = Vec::new();
         for member in members.iter().filter(|member| member.is_member()) {
-            let (addr, options) = (&member.listed.rpc_addr, Options { dialer: dialer.clone(), ..Options::default() });
-            let client = Client::connect_with(addr, options).map_err(Failure::new)?;
+            let addr = &member.listed.rpc_addr;
+            let client = connect::client(addr, &dialer).map_err(Failure::new)?;
             asked.push((addr.clone(), client.of_cluster(cluster_id.as_deref())));
         }
     }

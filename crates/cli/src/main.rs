@@ -26,6 +26,7 @@ mod output;
 mod own_trace;
 mod ping;
 mod produce;
+mod progress;
 mod recover;
 mod runtime;
 mod scrub;
@@ -44,7 +45,7 @@ mod verify;
 use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
-use failure::Failure;
+use failure::Exit;
 use logs::{Logs, print_message};
 use seedlog_runtime::memory::{self, Budget};
 use std::process::ExitCode;
@@ -71,59 +72,55 @@ fn main() -> ExitCode {
     if let Err(error) = seedlog_runtime::disk::raise_open_files_max() {
         tracing::warn!(%error, "cannot raise the limit of open files; the node accepts fewer connections");
     }
-    match run(cli, &given, logs) {
-        Ok(code) => code,
-        Err(failure) => {
-            print_message("ERROR", format_args!("seedlog: {failure}"));
-            ExitCode::from(failure.exit_code())
-        }
-    }
+    run(cli, &given, logs).unwrap_or_else(|failure| {
+        print_message("ERROR", format_args!("seedlog: {failure}"));
+        ExitCode::from(failure.exit_code())
+    })
 }
 
-fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Result<ExitCode, Failure> {
+fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
+    let format = cli.output;
     match cli.command {
-        Command::Agent(args) => agent::run(args, given, logs, cli.output),
+        Command::Agent(args) => agent::run(args, given, logs, format),
         Command::Dev(args) => {
             let budget = Budget::new(memory::available()).unwrap_or(Budget::MIN);
-            runtime::run_node(budget, dev::run(args, cli.output, cli.log.as_deref(), logs))
+            runtime::run_node(budget, dev::run(args, format, cli.log.as_deref(), logs))
         }
-        Command::Produce(args) => runtime::run(produce::run(args, cli.output)),
-        Command::Consume(args) => runtime::run(consume::run(args, cli.output)),
-        Command::Status(args) => runtime::run(status::run(args, cli.output)),
-        Command::Node(NodeCommand::Ping(args)) => runtime::run(ping::run(args, cli.output)),
-        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(servers::run(args, cli.output)),
-        Command::Doctor(args) => runtime::run(doctor::run(args, given, cli.output)),
-        Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug_bundle::run(args, cli.output)),
-        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(log_level::run(args, cli.output)),
-        Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(change::remove(args, cli.output)),
-        Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(change::replace(args, cli.output)),
-        Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(change::raise_level(args, cli.output)),
-        Command::Cluster(ClusterCommand::TransferLeader(args)) => {
-            runtime::run(change::transfer_leader(args, cli.output))
-        }
-        Command::Mirror(args) => runtime::run(mirror::run(args, cli.output)),
-        Command::Debug(DebugCommand::Trace(args)) => runtime::run(trace::run(args, cli.output)),
-        Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, cli.output)),
-        Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, cli.output)),
-        Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, cli.output)),
-        Command::Node(NodeCommand::Verify(args)) => runtime::run(verify::run(args, cli.output)),
-        Command::Cluster(ClusterCommand::Recover(args)) => runtime::run(recover::run(args, cli.output)),
-        Command::Node(NodeCommand::Scrub(args)) => runtime::run(scrub::run(args, cli.output)),
-        Command::Topic(TopicCommand::Create(args)) => runtime::run(topic::settings::create(args, cli.output)),
-        Command::Topic(TopicCommand::List(args)) => runtime::run(topic::show::list(args, cli.output)),
-        Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::show::describe(args, cli.output)),
-        Command::Topic(TopicCommand::Set(args)) => runtime::run(topic::settings::set(args, cli.output)),
-        Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::delete::trim(args, cli.output)),
-        Command::Topic(TopicCommand::Fence(args)) => runtime::run(topic::settings::fence(args, cli.output)),
-        Command::Topic(TopicCommand::Delete(args)) => runtime::run(topic::delete::delete(args, cli.output)),
-        Command::Group(GroupCommand::List(args)) => runtime::run(group::show::list(args, cli.output)),
-        Command::Group(GroupCommand::Describe(args)) => runtime::run(group::show::describe(args, cli.output)),
-        Command::Group(GroupCommand::Seek(args)) => runtime::run(group::change::seek(args, cli.output)),
-        Command::Group(GroupCommand::Delete(args)) => runtime::run(group::change::delete(args, cli.output)),
+        Command::Produce(args) => runtime::run(produce::run(args, format)),
+        Command::Consume(args) => runtime::run(consume::run(args, format)),
+        Command::Status(args) => runtime::run(status::run(args, format)),
+        Command::Node(NodeCommand::Ping(args)) => runtime::run(ping::run(args, format)),
+        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(servers::run(args, format)),
+        Command::Doctor(args) => runtime::run(doctor::run(args, given, format)),
+        Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug_bundle::run(args, format)),
+        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(log_level::run(args, format)),
+        Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(change::remove(args, format)),
+        Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(change::replace(args, format)),
+        Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(change::raise_level(args, format)),
+        Command::Cluster(ClusterCommand::TransferLeader(args)) => runtime::run(change::transfer_leader(args, format)),
+        Command::Mirror(args) => runtime::run(mirror::run(args, format)),
+        Command::Debug(DebugCommand::Trace(args)) => trace::run(args, format),
+        Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, format)),
+        Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, format)),
+        Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, format)),
+        Command::Node(NodeCommand::Verify(args)) => verify::run(args, format),
+        Command::Cluster(ClusterCommand::Recover(args)) => recover::run(args, format),
+        Command::Node(NodeCommand::Scrub(args)) => runtime::run(scrub::run(args, format)),
+        Command::Topic(TopicCommand::Create(args)) => runtime::run(topic::settings::create(args, format)),
+        Command::Topic(TopicCommand::List(args)) => runtime::run(topic::show::list(args, format)),
+        Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::show::describe(args, format)),
+        Command::Topic(TopicCommand::Set(args)) => runtime::run(topic::settings::set(args, format)),
+        Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::delete::trim(args, format)),
+        Command::Topic(TopicCommand::Fence(args)) => runtime::run(topic::settings::fence(args, format)),
+        Command::Topic(TopicCommand::Delete(args)) => runtime::run(topic::delete::delete(args, format)),
+        Command::Group(GroupCommand::List(args)) => runtime::run(group::show::list(args, format)),
+        Command::Group(GroupCommand::Describe(args)) => runtime::run(group::show::describe(args, format)),
+        Command::Group(GroupCommand::Seek(args)) => runtime::run(group::change::seek(args, format)),
+        Command::Group(GroupCommand::Delete(args)) => runtime::run(group::change::delete(args, format)),
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
-        Command::Certs(args) => certs::run(args, cli.output),
+        Command::Certs(args) => certs::run(args, format),
         Command::K8sHook(args) => runtime::run(k8s_hook::run(args)),
-        Command::Bench(args) => runtime::run(bench::run(args, cli.output)),
+        Command::Bench(args) => runtime::run(bench::run(args, format)),
     }
 }

@@ -1,17 +1,16 @@
 //! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
 
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
-use crate::failure::{Failure, INTERRUPTED};
+use crate::failure::{Exit, Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
 use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use seedlog_client::mirror::{self, MirrorError, MirrorOptions, MirrorStatus, News, PartitionStatus, Progress};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
-use std::process::ExitCode;
 use std::time::Duration;
 
 /// How long a call may take with all its tries. Then the mirror logs the error and tries again.
@@ -73,7 +72,7 @@ pub struct Mirror {
     pub fencing_token: Option<u64>,
 }
 
-pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Mirror, format: Output) -> Exit {
     let options = ClusterOptions { dialer: args.tls.dialer()?, call_timeout: CALL_MAX, ..ClusterOptions::default() };
     let source = Cluster::connect_with(&args.from, options.clone())
         .map_err(|error| Failure::usage(format!("--from: {error}")))?;
@@ -100,8 +99,8 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
         crate::topic::confirm(&deleted_by_skipping(&mirror.status().await.map_err(failed)?))?;
     }
     let mut signals = Signals::install()?;
-    let (shown, mut log, mut refused_groups) = (Shown::new(), log(), Vec::new());
-    let print_message = |news: News| {
+    let (bar, mut log, mut refused_groups) = (crate::progress::bar(None, "{spinner} {msg}"), log(), Vec::new());
+    let on_news = |news: News| {
         if let (News::OffsetsRefused { group, .. }, true) = (&news, args.once) {
             refused_groups.push(group.clone());
         }
@@ -112,10 +111,10 @@ pub async fn run(args: Mirror, format: Output) -> Result<ExitCode, Failure> {
             true => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete")),
             false => Ok(()),
         },
-        ended = mirror.run(print_message) => ended.map_err(failed),
-        never = shown.refresh(&mirror) => never,
+        ended = mirror.run(on_news) => ended.map_err(failed),
+        never = show_progress(&bar, &mirror) => never,
     };
-    shown.bar.finish_and_clear();
+    bar.finish_and_clear();
     let progress = mirror.progress();
     let summary = output::result(format, &progress_json(&progress), &format!("{}\n", progress_text(&progress)));
     ended?;
@@ -186,31 +185,17 @@ fn log() -> impl FnMut(News) + Send {
     }
 }
 
-/// The progress line, or log lines where there is no terminal.
-struct Shown {
-    bar: ProgressBar,
-}
-
-impl Shown {
-    fn new() -> Shown {
-        let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{spinner} {msg}").expect("the template is constant");
-        bar.set_style(style);
-        Shown { bar }
-    }
-
-    /// Shows the progress until the future is dropped.
-    async fn refresh<T>(&self, mirror: &mirror::Mirror) -> T {
-        let mut logged = clock::now();
-        loop {
-            clock::sleep(DRAWN_EVERY).await;
-            let progress = mirror.progress();
-            self.bar.set_message(progress_text(&progress));
-            self.bar.tick();
-            if self.bar.is_hidden() && clock::now() >= logged + LOGGED_EVERY {
-                logged = clock::now();
-                tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring");
-            }
+/// Draws the progress line until the future is dropped, or logs lines where there is no terminal.
+async fn show_progress<T>(bar: &ProgressBar, mirror: &mirror::Mirror) -> T {
+    let mut logged = clock::now();
+    loop {
+        clock::sleep(DRAWN_EVERY).await;
+        let progress = mirror.progress();
+        bar.set_message(progress_text(&progress));
+        bar.tick();
+        if bar.is_hidden() && clock::now() >= logged + LOGGED_EVERY {
+            logged = clock::now();
+            tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring");
         }
     }
 }

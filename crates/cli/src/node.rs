@@ -1,6 +1,6 @@
 //! Runs a node in the foreground until a signal stops it. `agent` and `dev` share this code.
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::signals::Signals;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
@@ -23,16 +23,16 @@ pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent
     Agent::start_unless(config, Arc::new(disk), signals.next()).await
 }
 
-/// Runs until the node stops or a signal comes. Calls `say_ready` once the node serves.
+/// Runs until the node stops or a signal comes. Calls `print_ready` once the node serves.
 pub async fn run(
     agent: &Agent,
     mut signals: Signals,
     if_not_ready: IfNotReady,
-    say_ready: impl FnOnce(&Agent) -> Result<(), Failure>,
-) -> Result<ExitCode, Failure> {
+    print_ready: impl FnOnce(&Agent) -> Result<(), Failure>,
+) -> Exit {
     let ended = seedlog_runtime::select! {
         () = signals.next() => None,
-        reason = serve(agent, if_not_ready, say_ready) => Some(reason),
+        reason = serve(agent, if_not_ready, print_ready) => Some(reason),
     };
     if ended.is_none() {
         print_message("INFO", "stopping: finishing the requests in progress (a second signal stops at once)");
@@ -82,7 +82,7 @@ pub enum IfNotReady {
 async fn serve(
     agent: &Agent,
     if_not_ready: IfNotReady,
-    say_ready: impl FnOnce(&Agent) -> Result<(), Failure>,
+    print_ready: impl FnOnce(&Agent) -> Result<(), Failure>,
 ) -> Result<StopReason, Failure> {
     loop {
         let (IfNotReady::FailAfter(after) | IfNotReady::WarnEvery(after)) = if_not_ready;
@@ -99,7 +99,7 @@ async fn serve(
             }
         }
     }
-    say_ready(agent)?;
+    print_ready(agent)?;
     seedlog_runtime::select! {
         reason = agent.stopped() => Ok(reason),
         never = report_readiness(agent.node()) => match never {},

@@ -3,7 +3,7 @@
 // This rule is for the log's files.
 #![allow(clippy::disallowed_types)]
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use clap::ValueEnum;
 use serde::Serialize;
 use std::fs::File;
@@ -61,7 +61,7 @@ pub fn bytes(bytes: &[u8]) -> Result<Reader, Failure> {
 }
 
 /// Prints the result of a command that has succeeded.
-pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Result<ExitCode, Failure> {
+pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
     match format {
         Output::Json => json(as_json),
         Output::Text => bytes(as_text.as_bytes()),
@@ -71,7 +71,7 @@ pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Result
 
 /// Prints the result of a command that has changed something. If stdout fails, the result goes to stderr and the
 /// command still succeeds: after a failure, a script would make the change a second time.
-pub fn change(format: Output, as_json: &impl Serialize, as_text: &str) -> Result<ExitCode, Failure> {
+pub fn change(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
     if let Err(failure) = result(format, as_json, as_text) {
         // stderr may fail for the same reason.
         let _ = write!(io::stderr(), "seedlog: {failure}; the result: {as_text}");

@@ -1,6 +1,6 @@
 //! The trace of a command that uses a cluster: the command's own span, to which the nodes add theirs.
 
-use crate::failure::Failure;
+use crate::failure::Exit;
 use clap::Args;
 use seedlog_runtime::clock;
 use seedlog_trace::{Call, Context, Endpoint, Exporter, Kind, Ratio, Sampling, Targets, Tracer};
@@ -17,64 +17,38 @@ pub struct OwnTrace {
     pub otlp_endpoint: Option<Endpoint>,
 }
 
-/// A trace that has begun.
-struct Begun {
-    tracer: Tracer,
-    exporter: Exporter,
-    call: Call,
-}
-
 impl OwnTrace {
     /// Runs the command within its span.
-    pub async fn around<T, F>(
-        &self,
-        name: &'static str,
-        command: impl FnOnce(Option<Context>) -> F,
-    ) -> Result<T, Failure>
-    where
-        F: Future<Output = Result<T, Failure>>,
-    {
-        let begun = self.begin();
-        let done = command(begun.as_ref().map(|begun| begun.call.context.clone())).await;
-        if let Some(begun) = begun {
-            begun.end(name, &done).await;
+    pub async fn around(&self, name: &'static str, command: impl AsyncFnOnce(Option<Context>) -> Exit) -> Exit {
+        let Some((tracer, exporter, call)) = self.begin() else { return command(None).await };
+        let done = command(Some(call.context.clone())).await;
+        if let Some(kept) = tracer.end(&call, clock::now()) {
+            // An error's text may quote a record, so the trace does not get it.
+            let error = done.as_ref().err().map(|failure| format!("exit code {}", failure.exit_code()));
+            tracer.export(vec![kept.span(name, Kind::Client, vec![], error)]);
         }
+        exporter.finish().await;
         done
     }
 
     /// Returns `None` if no endpoint is set. The environment variables TRACEPARENT and TRACESTATE name the span to which
     /// the command belongs.
-    fn begin(&self) -> Option<Begun> {
+    fn begin(&self) -> Option<(Tracer, Exporter, Call)> {
         let variable = |name| std::env::var(name).unwrap_or_default();
         let endpoint = match (&self.otlp_endpoint, variable(ENDPOINT)) {
             (Some(endpoint), _) => endpoint.clone(),
             (None, unset) if unset.is_empty() => return None,
             // The variable may be meant for programs with other protocols.
-            (None, given) => match given.parse() {
-                Ok(endpoint) => endpoint,
-                Err(error) => {
-                    tracing::warn!("this command has no trace: {ENDPOINT}: {error}");
-                    return None;
-                }
-            },
+            (None, given) => given
+                .parse()
+                .inspect_err(|error| tracing::warn!("this command has no trace: {ENDPOINT}: {error}"))
+                .ok()?,
         };
         let (tracer, spans) = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::MAX });
         let parent = Context::parse(&variable("TRACEPARENT"), &variable("TRACESTATE"));
         let call = tracer.begin(parent, clock::now())?;
         let targets = Targets { collector: Some(endpoint), file: None, instance: "client".to_owned() };
         let exporter = Exporter::start(tracer.clone(), spans, targets);
-        Some(Begun { tracer, exporter, call })
-    }
-}
-
-impl Begun {
-    /// Ends the command's span and sends it. An error's text may quote a record, so the trace does not get it.
-    async fn end<T>(self, name: &'static str, done: &Result<T, Failure>) {
-        let Begun { tracer, exporter, call } = self;
-        if let Some(kept) = tracer.end(&call, clock::now()) {
-            let error = done.as_ref().err().map(|failure| format!("exit code {}", failure.exit_code()));
-            tracer.export(vec![kept.span(name, Kind::Client, vec![], error)]);
-        }
-        exporter.finish().await;
+        Some((tracer, exporter, call))
     }
 }

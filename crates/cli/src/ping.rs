@@ -1,29 +1,22 @@
 //! `seedlog node ping`: whether a node answers, whatever the rest of the cluster does.
 
 use crate::connect::{self, Connection};
-use crate::failure::Failure;
+use crate::failure::Exit;
 use crate::output::{self, Output};
-use clap::Args;
 use seedlog_runtime::clock;
 use serde_json::json;
-use std::process::ExitCode;
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const HELP: &str = "\
 The exit code is 0 if a node at --addr answers, and 1 if none does. The container image uses this command as its
 health check. `seedlog status` looks at the whole cluster.
 
 Examples:
   seedlog node ping
-  seedlog node ping --addr 10.0.0.1:8400")]
-pub struct Ping {
-    #[command(flatten)]
-    pub connection: Connection,
-}
+  seedlog node ping --addr 10.0.0.1:8400";
 
-pub async fn run(args: Ping, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(connection: Connection, format: Output) -> Exit {
     let asked = clock::now();
-    let addr = connect::server(&args.connection).await?.addr;
+    let addr = connect::node(&connection).await?.addr;
     let ms = asked.elapsed().as_secs_f64() * 1e3;
     output::result(format, &json!({ "addr": addr, "ms": ms }), &format!("{addr} answers after {ms:.1} ms\n"))
 }

@@ -1,22 +1,19 @@
 //! Starts the threads that run a command.
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use seedlog_runtime::memory::Budget;
-use std::process::ExitCode;
 use std::time::Duration;
 use tokio::runtime::Builder;
 
 /// Longer than any process runs.
 const THREADS_STAY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-type Ended = Result<ExitCode, Failure>;
-
-pub fn run(command: impl Future<Output = Ended>) -> Ended {
+pub fn run(command: impl Future<Output = Exit>) -> Exit {
     run_on(Builder::new_multi_thread(), command)
 }
 
 /// Runs a node within its memory.
-pub fn run_node(budget: Budget, node: impl Future<Output = Ended>) -> Ended {
+pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     budget.install();
     let mut threads = Builder::new_multi_thread();
     if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads()) {
@@ -43,7 +40,7 @@ fn limit_allocator(budget: Budget) {
     }
 }
 
-fn run_on(mut threads: Builder, command: impl Future<Output = Ended>) -> Ended {
+fn run_on(mut threads: Builder, command: impl Future<Output = Exit>) -> Exit {
     // A thread that waits for work takes little memory. If idle threads ended, a limit on the number of threads could
     // keep a node from starting new ones, and its reads and votes would wait for ever.
     let runtime = threads.thread_keep_alive(THREADS_STAY).enable_all().build();

@@ -1,17 +1,14 @@
 //! `seedlog node scrub`: lets a running node check its whole log and repair the damage.
 
 use crate::connect::{self, Connection, Found};
-use crate::failure::{DAMAGED, Failure};
+use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use crate::size::Size;
-use clap::Args;
-use indicatif::{ProgressBar, ProgressStyle};
 use seedlog_client::ScrubResponse;
 use serde_json::json;
 use std::process::ExitCode;
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const HELP: &str = "\
 The first node at --addr that answers checks its own copy of the log and repairs damage with entries from
 its peers. The node stays in service meanwhile. Nodes also do this by themselves, slowly: see `seedlog agent
 --scrub-rate`.
@@ -20,19 +17,14 @@ Exit code 1: some data is damaged, and no other node has it.
 
 Examples:
   seedlog node scrub --addr 127.0.0.1:8410
-  seedlog node scrub --output json | jq .damaged_segments")]
-pub struct Scrub {
-    #[command(flatten)]
-    pub connection: Connection,
-}
+  seedlog node scrub --output json | jq .damaged_segments";
 
-pub async fn run(args: Scrub, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn run(connection: Connection, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&connection).await?;
     let failed = |error| Failure::call(&addr, error);
     // The size on disk includes preallocated space, so the bar may end a little early.
-    let bar = ProgressBar::new(client.list_topics().await.map_err(failed)?.bytes);
-    let style = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
-    bar.set_style(style.expect("the template is constant"));
+    let length = client.list_topics().await.map_err(failed)?.bytes;
+    let bar = crate::progress::bar(Some(length), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
     let scrubbed = client.scrub(|seen| {
         bar.set_position(seen.bytes);
         if seen.damaged_segments > 0 {

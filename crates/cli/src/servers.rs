@@ -1,30 +1,23 @@
 //! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
 use crate::connect::Connection;
-use crate::failure::Failure;
+use crate::failure::Exit;
 use crate::output::{self, Output};
 use crate::status::{self, Member, or_dash};
 use crate::table::table;
-use clap::Args;
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const HELP: &str = "\
 LAG is the number of entries of the leader's log that a node does not have yet, as far as the leader knows.
 `seedlog status` shows more about each node. With --output json the result is a list of objects with id,
 name, rpc_addr, is_leader, role, matched_index and lag; null stands for an unknown value.
 
 Examples:
   seedlog cluster nodes
-  seedlog cluster nodes --output json | jq -r '.[] | select(.is_leader).rpc_addr'")]
-pub struct Servers {
-    #[command(flatten)]
-    pub connection: Connection,
-}
+  seedlog cluster nodes --output json | jq -r '.[] | select(.is_leader).rpc_addr'";
 
-pub async fn run(args: Servers, format: Output) -> Result<ExitCode, Failure> {
-    let mut members = status::members(&args.connection).await?;
+pub async fn run(connection: Connection, format: Output) -> Exit {
+    let mut members = status::members(&connection).await?;
     members.retain(Member::is_member);
     output::result(format, &members.iter().map(as_json).collect::<Vec<_>>(), &as_text(&members))
 }
@@ -34,7 +27,7 @@ fn as_text(members: &[Member]) -> String {
         let (id, addr) = (member.listed.id.clone(), member.listed.rpc_addr.clone());
         [id, member.name(), member.role.to_owned(), addr, or_dash(member.lag)]
     };
-    table(["ID", "NAME", "ROLE", "ADDRESS", "LAG"], &members.iter().map(row).collect::<Vec<_>>())
+    table(["ID", "NAME", "ROLE", "ADDRESS", "LAG"], members.iter().map(row))
 }
 
 fn as_json(member: &Member) -> Value {

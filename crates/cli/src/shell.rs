@@ -1,6 +1,6 @@
 //! `seedlog completions` and `seedlog man`: the files that a package installs beside the binary.
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output;
 use clap::{Args, Command, ValueHint};
 use clap_complete::Shell;
@@ -36,7 +36,7 @@ pub struct Man {
 }
 
 /// `cli` is the whole command line.
-pub fn completions(args: Completions, mut cli: Command) -> Result<ExitCode, Failure> {
+pub fn completions(args: Completions, mut cli: Command) -> Exit {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut cli, "seedlog", &mut script);
     output::bytes(&script)?;
@@ -44,7 +44,7 @@ pub fn completions(args: Completions, mut cli: Command) -> Result<ExitCode, Fail
 }
 
 /// `cli` is the whole command line.
-pub fn man(args: Man, mut cli: Command) -> Result<ExitCode, Failure> {
+pub fn man(args: Man, mut cli: Command) -> Exit {
     // Sets the full name of each subcommand and adds the global options to it.
     cli.build();
     if let Some(dir) = args.dir {

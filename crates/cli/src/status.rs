@@ -1,15 +1,14 @@
 //! `seedlog status`: whether the cluster is well, and what each node says about itself.
 
 use crate::connect::{self, Connection, is_own, own_of};
-use crate::failure::{self, Failure};
+use crate::failure::{self, Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
 use crate::table::table;
-use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
-use seedlog_client::{Client, Dialer, Error, GetServersResponse, Gossip, HeldBack, Liveness, Options, Server};
+use seedlog_client::{Dialer, Error, GetServersResponse, Gossip, HeldBack, Liveness, Server};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +18,7 @@ use std::time::Duration;
 /// How long the command waits for the other nodes after the first answer. A node without a leader answers after 2 s.
 const OTHER_ANSWERS_MAX: Duration = Duration::from_millis(2300);
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const HELP: &str = "\
 The first line says whether the cluster is well: one node leads, all members answer and are ready, and none has a
 full disk or a damaged log. The exit code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether
 one node answers. If this machine reaches only the node at --addr, as through a forwarded port, the command
@@ -45,11 +43,7 @@ list `members`, which has more values; null stands for an unknown value.
 Examples:
   seedlog status
   seedlog status --addr 127.0.0.1:8410
-  seedlog status --output json | jq -r '.members[] | select(.error != null).name'")]
-pub struct Status {
-    #[command(flatten)]
-    pub connection: Connection,
-}
+  seedlog status --output json | jq -r '.members[] | select(.error != null).name'";
 
 /// A node of the cluster, or a node that the cluster knows by gossip only.
 #[derive(Debug, Clone, PartialEq)]
@@ -69,8 +63,8 @@ const NON_MEMBER: &str = "non-member";
 /// The error of a node that does not answer.
 pub const UNREACHABLE: &str = "unreachable";
 
-pub async fn run(args: Status, format: Output) -> Result<ExitCode, Failure> {
-    let members = members(&args.connection).await?;
+pub async fn run(connection: Connection, format: Output) -> Exit {
+    let members = members(&connection).await?;
     let shown: Vec<Value> = members.iter().map(as_json).collect();
     let (is_well, verdict) = verdict(&members);
     let json = json!({ "is_well": is_well, "verdict": verdict, "members": shown });
@@ -123,7 +117,7 @@ fn verdict(members: &[Member]) -> (bool, String) {
 /// # Errors
 /// If no node at `--addr` answers. Other nodes need not answer.
 pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
-    let first = connect::server(connection).await?.members;
+    let first = connect::node(connection).await?.members;
     Ok(all(first, &connection.tls.dialer()?).await)
 }
 
@@ -167,7 +161,7 @@ async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersR
 }
 
 async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse, String>) {
-    let answer = match Client::connect_with(&addr, Options { dialer, ..Options::default() }) {
+    let answer = match connect::client(&addr, &dialer) {
         Ok(client) => client.members().await.map_err(|error| match error {
             // The node's own words, such as "it waits for a cluster".
             Error::Server(error) => error.to_string(),
@@ -331,7 +325,7 @@ pub fn as_text(members: &[Member]) -> String {
         ]
     };
     let head = ["NAME", "ROLE", "ADDRESS", "RECORDS", "LAG", "LEVEL", "FREE", "VERSION", "STATE"];
-    table(head, &members.iter().map(row).collect::<Vec<_>>())
+    table(head, members.iter().map(row))
 }
 
 /// The names are those of `GET /v1/servers`.
@@ -407,7 +401,7 @@ pub mod tests {
         Server { matched_index: Some(matched_index), ..server }
     }
 
-    fn heard_of(server: Server, liveness: Liveness, gone_ms: u64) -> Server {
+    fn with_gossip(server: Server, liveness: Liveness, gone_ms: u64) -> Server {
         let gossip = Gossip { addr: "10.0.0.9:8401".to_owned(), liveness: liveness.into(), gone_ms };
         Server { gossip: Some(gossip), ..server }
     }
@@ -422,12 +416,12 @@ pub mod tests {
         let leader = answer(
             vec![
                 own("1", Role::Leader, 2, 9),
-                heard_of(behind(listed("2", Role::Voter), 7), Liveness::Alive, 0),
-                heard_of(behind(listed("3", Role::Learner), 1), Liveness::Dead, 7_300_000),
+                with_gossip(behind(listed("2", Role::Voter), 7), Liveness::Alive, 0),
+                with_gossip(behind(listed("3", Role::Learner), 1), Liveness::Dead, 7_300_000),
             ],
             vec![
-                heard_of(listed("4", Role::Unspecified), Liveness::Left, 900),
-                heard_of(listed("5", Role::Unspecified), Liveness::Alive, 0),
+                with_gossip(listed("4", Role::Unspecified), Liveness::Left, 900),
+                with_gossip(listed("5", Role::Unspecified), Liveness::Alive, 0),
             ],
         );
         let errors = BTreeMap::from([("10.0.0.5:8400".to_owned(), "waits for a cluster".to_owned())]);
@@ -496,7 +490,7 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     #[test]
     fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_answers() {
         let judged = |is_out_of_reach, liveness| {
-            let servers = vec![heard_of(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
+            let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
             let mut members = combine(&[answer(servers, vec![])], &BTreeMap::new());
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)

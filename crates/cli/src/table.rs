@@ -1,7 +1,7 @@
 //! Formats rows of text as a table with aligned columns.
 
 /// Puts two spaces between columns, and none at the end of a line.
-pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: &[[String; COLUMNS]]) -> String {
+pub fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING).set_header(head).add_rows(rows);
     table.column_iter_mut().for_each(|column| _ = column.set_padding((0, 2)));
@@ -15,6 +15,6 @@ mod tests {
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {
         let rows = [["1", "é"].map(String::from), ["", "long"].map(String::from)];
-        assert_eq!(table(["ID", "N"], &rows), "ID  N\n1   é\n    long\n");
+        assert_eq!(table(["ID", "N"], rows), "ID  N\n1   é\n    long\n");
     }
 }

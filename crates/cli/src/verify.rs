@@ -1,7 +1,7 @@
 //! `seedlog node verify DIR`: checks every byte of a stopped node's data directory and changes nothing.
 
 use crate::backup::report::topics_json;
-use crate::failure::{DAMAGED, Failure};
+use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use crate::stopped;
 use clap::Args;
@@ -29,15 +29,10 @@ pub struct Verify {
     pub compare: Vec<PathBuf>,
 }
 
-pub async fn run(args: Verify, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: Verify, format: Output) -> Exit {
     let root = std::path::absolute(&args.dir).map_err(|error| not_checked(&args.dir, error))?;
-    let dir = root.clone();
-    let (report, compared) = seedlog_runtime::blocking(move || {
-        let report = check(&dir)?;
-        let compared: Result<Vec<_>, _> = args.compare.into_iter().map(|other| compare(&dir, other)).collect();
-        Ok::<_, Failure>((report, compared?))
-    })
-    .await?;
+    let report = check(&root)?;
+    let compared: Vec<_> = args.compare.into_iter().map(|other| compare(&root, other)).collect::<Result<_, _>>()?;
     let text = as_text(&report) + &*compared.iter().map(compared_text).collect::<String>();
     let mut shown = as_json(&report);
     shown["compared"] = compared.iter().map(compared_json).collect();

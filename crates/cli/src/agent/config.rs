@@ -6,7 +6,7 @@ use super::settings::{Settings, machine_name, names};
 use super::source::Source;
 use crate::host_port::HostPort;
 use crate::size::Size;
-use seedlog_agent::{ClientAddrs, Config, Limits};
+use seedlog_agent::{ClientAddrs, Config};
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -39,11 +39,13 @@ impl Settings {
             None => None,
         };
         if !self.insecure.value && !self.security().has_tls() {
-            let loopback = "--bind-addr 127.0.0.1:8401";
-            refuse_exposed("gRPC", rpc_addr, loopback, &self.bind_addr.from)?;
-            if let Some(addr) = http_addr {
-                let loopback = "--http-addr 127.0.0.1:8080 (or `none`)";
-                refuse_exposed("HTTP", addr, loopback, &self.http_addr.from)?;
+            let grpc = ("gRPC", Some(rpc_addr), "--bind-addr 127.0.0.1:8401", &self.bind_addr.from);
+            let http = ("HTTP", http_addr, "--http-addr 127.0.0.1:8080 (or `none`)", &self.http_addr.from);
+            for (what, addr, loopback, from) in [grpc, http] {
+                // ::ffff:127.0.0.1 is loopback too.
+                if let Some(addr) = addr.filter(|addr| !addr.ip().to_canonical().is_loopback()) {
+                    return Err(BadSetting::Exposed { what, addr, loopback, from: from.clone() });
+                }
             }
         }
         let mut config = Config::new(data_dir, rpc_addr);
@@ -62,27 +64,19 @@ impl Settings {
         config.client_addrs = self.client_addrs(&config);
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
-        config.limits = Limits {
-            record_bytes_max: bytes(&self.record_bytes_max),
-            batch_bytes_max: bytes(&self.batch_bytes_max),
-            ..config.limits
-        };
+        config.limits.record_bytes_max = bytes(&self.record_bytes_max);
+        config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
         config.scrub_bytes_per_s = self.scrub_rate.value.0;
-        match config.check() {
-            Ok(()) => Ok(config),
-            Err(bad) => {
-                let name = bad.name().replace('_', "-");
-                let shown = self.shown.iter().find(|shown| shown.name == name);
-                let from = shown.map_or(Source::Default, |shown| shown.from.clone());
-                let message =
-                    names().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
-                Err(BadSetting::OutOfRange { message, from })
-            }
-        }
+        let Err(bad) = config.check() else { return Ok(config) };
+        let name = bad.name().replace('_', "-");
+        let shown = self.shown.iter().find(|shown| shown.name == name);
+        let from = shown.map_or(Source::Default, |shown| shown.from.clone());
+        let message = names().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
+        Err(BadSetting::OutOfRange { message, from })
     }
 
     /// Sets where gossip listens, and the address at which other nodes reach this node.
@@ -152,19 +146,6 @@ impl Settings {
 async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
     let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
     addr.resolve().await.map_err(no_address)
-}
-
-fn refuse_exposed(
-    what: &'static str,
-    addr: SocketAddr,
-    loopback: &'static str,
-    from: &Source,
-) -> Result<(), BadSetting> {
-    // ::ffff:127.0.0.1 is loopback too.
-    if addr.ip().to_canonical().is_loopback() {
-        return Ok(());
-    }
-    Err(BadSetting::Exposed { what, addr, loopback, from: from.clone() })
 }
 
 fn bytes(size: &Set<Size>) -> usize {

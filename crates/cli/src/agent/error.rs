@@ -4,7 +4,6 @@ use super::source::Source;
 use seedlog_agent::BadKeyFile;
 use seedlog_auth::BadFile as BadAclFile;
 use seedlog_runtime::tls::BadTlsFile;
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -18,7 +17,7 @@ pub enum BadSetting {
     Unparseable { path: PathBuf, format: &'static str, message: String },
     #[error("the configuration file {} must have settings, such as `data-dir: /var/lib/seedlog`; it has {found}", path.display())]
     NoSettings { path: PathBuf, found: &'static str },
-    #[error("unknown key {key:?} in {}: {}", path.display(), Near(near))]
+    #[error("unknown key {key:?} in {}: {}", path.display(), suggestion(near))]
     UnknownKey { key: String, path: PathBuf, near: Vec<&'static str> },
     #[error("{name} is {given} ({from}), expected {expected}{}", kubernetes_hint(from, given))]
     Value { name: &'static str, given: String, from: Source, expected: &'static str },
@@ -53,14 +52,10 @@ pub enum BadSetting {
 }
 
 /// A hint at the valid names.
-struct Near<'a>(&'a [&'static str]);
-
-impl fmt::Display for Near<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            [] => f.write_str("the names are those of the flags, see `seedlog agent --help`"),
-            near => write!(f, "did you mean {}?", near.join(" or ")),
-        }
+fn suggestion(near: &[&str]) -> String {
+    match near {
+        [] => "the names are those of the flags, see `seedlog agent --help`".to_owned(),
+        near => format!("did you mean {}?", near.join(" or ")),
     }
 }
 

@@ -25,21 +25,16 @@ impl File {
             // The parser adds a hint for programmers.
             message: message.trim_end().replace(", set DuplicateKeyPolicy in Options if acceptable", ""),
         };
-        let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-        let is_yaml = match extension {
-            "yaml" | "yml" => true,
-            "toml" => false,
-            _ => return Err(BadSetting::Extension { path: path.to_owned() }),
+        let read = || {
+            let unreadable = |error| BadSetting::Unreadable { path: path.to_owned(), from, error };
+            std::fs::read_to_string(path).map_err(unreadable)
         };
-        let text = std::fs::read_to_string(path).map_err(|error| BadSetting::Unreadable {
-            path: path.to_owned(),
-            from,
-            error,
-        })?;
-        let whole: Json = if is_yaml {
-            serde_saphyr::from_str(&text).map_err(|error| unparseable("YAML", error.to_string()))?
-        } else {
-            toml::from_str(&text).map_err(|error| unparseable("TOML", error.to_string()))?
+        let whole: Json = match path.extension().and_then(|extension| extension.to_str()) {
+            Some("yaml" | "yml") => {
+                serde_saphyr::from_str(&read()?).map_err(|it| unparseable("YAML", it.to_string()))?
+            }
+            Some("toml") => toml::from_str(&read()?).map_err(|it| unparseable("TOML", it.to_string()))?,
+            _ => return Err(BadSetting::Extension { path: path.to_owned() }),
         };
         let found = match whole {
             Json::Object(values) => {

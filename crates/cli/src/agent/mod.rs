@@ -15,7 +15,7 @@ pub mod telemetry;
 mod value;
 
 use crate::doctor::node::{Node, Running};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::logs::{Logs, print_message};
 use crate::node::{self, IfNotReady};
 use crate::output::{self, Output};
@@ -40,7 +40,7 @@ impl From<BadSetting> for Failure {
     }
 }
 
-pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Exit {
     let matches = given.subcommand_matches("agent").expect("the subcommand is `agent`");
     let settings = Settings::read(matches)?;
     environment::warn_of_misspelt();
@@ -50,7 +50,7 @@ pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) ->
     runtime::run_node(settings.budget()?, serve(settings, logs, format))
 }
 
-async fn serve(settings: Settings, logs: Logs, format: Output) -> Result<ExitCode, Failure> {
+async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
     let mut signals = Signals::install()?;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,
@@ -60,14 +60,14 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Result<ExitCod
     let node = Node::new(&config, Some(&settings.security()))?;
     config.program = Some(Running::start(node, print::settings(&settings.shown), logs));
     let (data_dir, node_name) = (config.data_dir.clone(), config.node_name.clone());
-    let say_ready = |agent: &Agent| say_ready(agent, &data_dir, &node_name, format);
+    let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
     let started = node::start(config, &mut signals).await.map_err(|error| match &error {
         StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.of_listener(what))),
         StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
         _ => error.into(),
     });
     let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };
-    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), say_ready)).await
+    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready)).await
 }
 
 /// The node's configuration. Waits for host names that do not resolve yet: at boot, the name service may be late.
@@ -87,7 +87,7 @@ async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
     }
 }
 
-fn say_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) -> Result<(), Failure> {
+fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) -> Result<(), Failure> {
     let (node_id, cluster_id) = (agent.identity().node_id, agent.identity().cluster_id);
     if format == Output::Json {
         let ready = json!({

@@ -1,14 +1,12 @@
 //! `seedlog agent --print-config`: prints each setting and where its value comes from.
 
 use super::layers::Shown;
-use crate::failure::Failure;
+use crate::failure::Exit;
 use crate::output::{self, Output};
 use seedlog_client::Setting;
 use serde_json::{Value as Json, json};
-use std::fmt::Write as _;
-use std::process::ExitCode;
 
-pub fn print(shown: &[Shown], format: Output) -> Result<ExitCode, Failure> {
+pub fn print(shown: &[Shown], format: Output) -> Exit {
     output::result(format, &as_json(shown), &as_toml(shown))
 }
 
@@ -29,13 +27,11 @@ fn as_toml(shown: &[Shown]) -> String {
     };
     let lines: Vec<(String, String)> = shown.iter().map(line).collect();
     let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);
-    let mut out = String::new();
-    for (setting, from) in lines {
-        // A newline in a path would end the comment.
-        let from = from.replace(char::is_control, "?");
-        let _ = writeln!(out, "{setting:width$}  # {from}");
-    }
-    out
+    // A newline in a path would end the comment.
+    lines
+        .iter()
+        .map(|(setting, from)| format!("{setting:width$}  # {}\n", from.replace(char::is_control, "?")))
+        .collect()
 }
 
 fn as_json(shown: &[Shown]) -> Json {

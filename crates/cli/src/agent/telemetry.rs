@@ -9,7 +9,7 @@ use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use seedlog_trace::{DebugFile, Endpoint, Exporter, Ratio, Sampling, Targets, Tracer, new_debug_files};
 use std::convert::Infallible;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,10 +31,9 @@ pub struct Flags {
 const METRICS_EVERY: Duration = Duration::from_secs(5);
 
 pub struct Settings {
-    otlp_endpoint: Option<Set<Endpoint>>,
-    trace_ratio: Set<Ratio>,
-    trace_slow_ms: Set<u64>,
-    debug_dir: Option<Set<PathBuf>>,
+    collector: Option<Endpoint>,
+    sampling: Sampling,
+    pub debug_dir: Option<Set<PathBuf>>,
 }
 
 /// The exports of a running node.
@@ -53,38 +52,29 @@ impl Flags {
 
     /// The settings of a node that has these flags and otherwise the defaults.
     pub fn settings(self) -> Settings {
-        Settings {
-            otlp_endpoint: self.otlp_endpoint.map(|value| Set { value, from: Source::Flag("otlp-endpoint") }),
-            trace_ratio: Set { value: Ratio::DEFAULT, from: Source::Default },
-            trace_slow_ms: Set { value: SLOW_MS, from: Source::Default },
-            debug_dir: self.debug_dir.map(|value| Set { value, from: Source::Flag("debug-dir") }),
-        }
+        let sampling = Sampling { ratio: Ratio::DEFAULT, slow: Duration::from_millis(SLOW_MS) };
+        let debug_dir = self.debug_dir.map(|value| Set { value, from: Source::Flag("debug-dir") });
+        Settings { collector: self.otlp_endpoint, sampling, debug_dir }
     }
 }
 
 impl super::Settings {
     pub fn telemetry(&self) -> Settings {
-        Settings {
-            otlp_endpoint: self.otlp_endpoint.clone(),
-            trace_ratio: self.trace_ratio.clone(),
-            trace_slow_ms: self.trace_slow_ms.clone(),
-            debug_dir: self.debug_dir.clone(),
-        }
+        let collector = self.otlp_endpoint.as_ref().map(|endpoint| endpoint.value.clone());
+        let sampling =
+            Sampling { ratio: self.trace_ratio.value, slow: Duration::from_millis(self.trace_slow_ms.value) };
+        Settings { collector, sampling, debug_dir: self.debug_dir.clone() }
     }
 }
 
 impl Settings {
-    pub fn debug_dir(&self) -> Option<&Path> {
-        self.debug_dir.as_ref().map(|dir| &*dir.value)
-    }
-
     /// Gives the node a tracer, and starts the export.
     ///
     /// # Errors
     /// If the files of `--debug-dir` cannot be created.
-    pub async fn start(&self, config: &mut Config) -> Result<Telemetry, BadSetting> {
-        let collector = self.otlp_endpoint.as_ref().map(|endpoint| endpoint.value.clone());
-        let (traces, metrics) = match &self.debug_dir {
+    pub async fn start(self, config: &mut Config) -> Result<Telemetry, BadSetting> {
+        let Settings { collector, sampling, debug_dir } = self;
+        let (traces, metrics) = match &debug_dir {
             Some(dir) => Some(create(dir).await?),
             None => None,
         }
@@ -93,11 +83,8 @@ impl Settings {
             return Ok(Telemetry { exporter: None, metrics });
         }
         // The files have every call, also if its client asks for no trace.
-        let (ratio, slow) = match traces {
-            Some(_) => (Ratio::ALL, Duration::ZERO),
-            None => (self.trace_ratio.value, Duration::from_millis(self.trace_slow_ms.value)),
-        };
-        let (tracer, spans) = Tracer::new(Sampling { ratio, slow });
+        let all = Sampling { ratio: Ratio::ALL, slow: Duration::ZERO };
+        let (tracer, spans) = Tracer::new(if traces.is_some() { all } else { sampling });
         config.tracer = tracer.clone();
         let targets = Targets { collector, file: traces, instance: config.node_name.clone() };
         Ok(Telemetry { exporter: Some(Exporter::start(tracer, spans, targets)), metrics })

@@ -5,14 +5,12 @@ pub mod restore;
 pub mod verify;
 
 use crate::connect::{self, Connection, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
-use indicatif::{ProgressBar, ProgressStyle};
 use seedlog_backup::{Error, Taken, Target, take};
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
-use std::process::ExitCode;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -35,11 +33,10 @@ pub struct Backup {
     pub connection: Connection,
 }
 
-pub async fn run(args: Backup, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Backup, format: Output) -> Exit {
     let mut target = target(&args.target)?;
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
-    let bar = ProgressBar::new(0);
-    bar.set_style(ProgressStyle::with_template("{bar:40} {pos}/{len} entries").expect("the template is constant"));
+    let Found { addr, client, .. } = connect::node(&args.connection).await?;
+    let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, &client, |done, all| {
         bar.set_length(all);
         bar.set_position(done);

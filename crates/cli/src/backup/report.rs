@@ -32,7 +32,7 @@ pub fn topics_table(topics: &[TopicInfo]) -> String {
         let ranges = topic.partitions.iter().map(range).enumerate();
         ranges.map(|(number, range)| [topic.name.clone(), number.to_string(), format!("{range:?}")])
     });
-    table(["TOPIC", "PARTITION", "OFFSETS"], &rows.collect::<Vec<_>>())
+    table(["TOPIC", "PARTITION", "OFFSETS"], rows)
 }
 
 pub fn offsets_json(all: &[Offsets]) -> Value {

@@ -1,6 +1,6 @@
 use super::report;
 use crate::agent::machine_name;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::moment::{self, Moment};
 use crate::output::{self, Output};
@@ -13,7 +13,6 @@ use seedlog_runtime::{blocking, clock};
 use serde_json::json;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -61,7 +60,7 @@ pub struct Restore {
     pub node_name: Option<String>,
 }
 
-pub async fn run(args: Restore, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Restore, format: Output) -> Exit {
     let mut target = super::target(&args.target)?;
     let dir = std::path::absolute(&args.data_dir)
         .map_err(|error| Failure::usage(format!("{}: {error}", args.data_dir.display())))?;

@@ -1,5 +1,5 @@
 use super::report::range_json;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment;
 use crate::output::{self, Output};
 use crate::table::table;
@@ -7,7 +7,6 @@ use clap::Args;
 use seedlog_backup::{Verified, VerifiedTopic, verify};
 use serde_json::{Value, json};
 use std::ops::Range;
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -22,7 +21,7 @@ pub struct VerifyBackup {
     pub target: String,
 }
 
-pub async fn run(args: VerifyBackup, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: VerifyBackup, format: Output) -> Exit {
     let verified = verify(&mut super::target(&args.target)?).await.map_err(Failure::new)?;
     let Verified { cluster_id, taken_ms, topics, missed_records, chunks, bytes } = verified;
     let as_json = json!({
@@ -33,14 +32,13 @@ pub async fn run(args: VerifyBackup, format: Output) -> Result<ExitCode, Failure
         "chunks": chunks,
         "bytes": bytes,
     });
-    let rows: Vec<_> = topics.iter().flat_map(rows).collect();
     let text = format!(
         "sound: {bytes} bytes in {chunks} chunks\n\
          taken    {}\n\
          cluster  {cluster_id}\n\
          missed   {missed_records} records between two backups\n\n{}",
         moment::shown(taken_ms as i64),
-        table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], &rows),
+        table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], topics.iter().flat_map(rows)),
     );
     output::result(format, &as_json, &text)
 }

@@ -4,12 +4,14 @@ use crate::bench::args::{Mode, Shape};
 use crate::bench::budget::Budget;
 use crate::bench::figures::Recorder;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use seedlog_client::{Client, Cluster, Error, Partition, ProducerOptions, Record, Start};
 use seedlog_runtime::{clock, spawn};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
 /// Some modes measure one server, and some the client of the whole cluster.
+#[derive(Clone)]
 pub struct Clients {
     pub server: Client,
     pub cluster: Cluster,
@@ -18,20 +20,15 @@ pub struct Clients {
 }
 
 /// Makes calls until the budget is used up, and returns when all are answered. Ends at the first failure.
-pub async fn load(
-    Clients { server: client, cluster, partitions }: &Clients,
-    shape: Shape,
-    budget: &Arc<Budget>,
-) -> Result<Recorder, Error> {
+pub async fn load(clients: &Clients, shape: Shape, budget: &Arc<Budget>) -> Result<Recorder, Error> {
+    let Clients { server: client, cluster, partitions } = clients;
     let record = Record { value: value(shape.size_bytes), ..Record::default() };
     match shape.mode {
-        Mode::Callers => {
-            side_by_side(shape.in_flight, budget, |budget| caller(cluster.clone(), record.clone(), budget)).await
+        Mode::Callers | Mode::Unary => {
+            side_by_side(shape.in_flight, budget, |budget| caller(clients.clone(), shape.mode, record.clone(), budget))
+                .await
         }
         Mode::Producer => producer(cluster, shape, record, budget.clone()).await,
-        Mode::Unary => {
-            side_by_side(shape.in_flight, budget, |budget| unary(client.clone(), record.clone(), budget)).await
-        }
         Mode::Stream | Mode::Batch => stream(client, partitions.len() as u32, shape, record, budget.clone()).await,
         Mode::Consume => {
             let batch = u64::from(shape.batch_records);
@@ -56,36 +53,22 @@ where
             spawn(async move { task.await.inspect_err(|_| budget.stop()) })
         })
         .collect();
-    let mut all = Ok(Recorder::new());
-    for task in tasks {
-        let done = task.await.unwrap_or(Err(Error::StreamEnded));
-        all = match (all, done) {
-            (Ok(mut all), Ok(done)) => {
-                all.add(&done);
-                Ok(all)
-            }
-            (Err(first), _) | (Ok(_), Err(first)) => Err(first),
-        };
+    let mut all = Recorder::new();
+    for done in join_all(tasks).await {
+        all.add(&done.unwrap_or(Err(Error::StreamEnded))?);
     }
-    all
+    Ok(all)
 }
 
-async fn unary(client: Client, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
+/// Appends one record after the other, and waits for each answer.
+async fn caller(clients: Clients, mode: Mode, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
     while budget.next().await {
         let made = clock::now();
-        client.produce(vec![record.clone()]).await?;
-        recorder.call(made.elapsed(), 1, record.value.len() as u64);
-        budget.done(1);
-    }
-    Ok(recorder)
-}
-
-async fn caller(cluster: Cluster, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
-    let mut recorder = Recorder::new();
-    while budget.next().await {
-        let made = clock::now();
-        cluster.produce(record.clone()).await?;
+        match mode {
+            Mode::Unary => _ = clients.server.produce(vec![record.clone()]).await?,
+            _ => _ = clients.cluster.produce(record.clone()).await?,
+        }
         recorder.call(made.elapsed(), 1, record.value.len() as u64);
         budget.done(1);
     }

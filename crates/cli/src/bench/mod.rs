@@ -6,13 +6,13 @@ mod figures;
 mod load;
 mod target;
 
-use crate::failure::{self, Failure};
+use crate::failure::{self, Exit, Failure};
 use crate::output::{self, Output};
 use crate::signals::Signals;
 use args::{Bench, Mode, Shape};
 use budget::{Budget, Until};
 use figures::{Figures, Recorder};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use load::Clients;
 use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options, Topic, TopicChange};
 use seedlog_runtime::clock;
@@ -45,25 +45,23 @@ struct Report {
     figures: Figures,
 }
 
-pub async fn run(args: Bench, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Bench, format: Output) -> Exit {
     let shape = args.shape()?;
     let signals = Signals::install()?;
-    let own = match args.addr {
-        Some(_) => None,
-        None => Some(OwnNode::start(args.data_dir.as_deref()).await?),
+    let (addr, own) = match &args.addr {
+        Some(addr) => (addr.clone(), None),
+        None => {
+            let own = OwnNode::start(args.data_dir.as_deref()).await?;
+            (own.agent.rpc_addr().to_string(), Some(own))
+        }
     };
-    let addr = match (&args.addr, &own) {
-        (Some(addr), _) => addr.clone(),
-        (None, Some(own)) => own.addr(),
-        (None, None) => unreachable!("without an address the command starts a node"),
-    };
-    let file_system = own.as_ref().and_then(|own| target::file_system(own.dir()));
+    let file_system = own.as_ref().and_then(|own| target::file_system(own.dir.path()));
     if file_system.as_deref() == Some("tmpfs") {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }
     let measured = measure(&args, shape, addr, file_system, signals).await;
     if let Some(own) = own {
-        own.shutdown().await;
+        own.agent.shutdown().await;
     }
     let report = measured?;
     let done = output::result(format, &report, &figures::table(&report.shape, &report.figures))?;
@@ -232,16 +230,12 @@ fn nothing_measured() -> Failure {
     Failure::with_exit_code(failure::INTERRUPTED, "interrupted before anything was measured")
 }
 
-/// indicatif draws only on a terminal.
 fn progress(what: &'static str, until: Until) -> ProgressBar {
     let length = match until {
         Until::Elapsed(duration) => duration.as_millis() as u64,
         Until::Records(records) => records,
     };
-    let bar = ProgressBar::new(length);
-    bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(10));
-    bar.set_prefix(what);
-    bar.with_style(ProgressStyle::with_template("{prefix} {bar:40} {msg}").expect("the template is constant"))
+    crate::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
 }
 
 fn advance(bar: &ProgressBar, until: Until, budget: &Budget) {

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 const READY_MAX: Duration = Duration::from_secs(30);
 
 pub struct OwnNode {
-    agent: Agent,
-    dir: TempDir,
+    pub agent: Agent,
+    pub dir: TempDir,
 }
 
 impl OwnNode {
@@ -34,18 +34,6 @@ impl OwnNode {
             Ok(Err(why)) => Err(Failure::new(format!("the node has stopped: {why}"))),
             Err(_) => Err(Failure::new(format!("the node is not ready after {READY_MAX:?}"))),
         }
-    }
-
-    pub fn addr(&self) -> String {
-        self.agent.rpc_addr().to_string()
-    }
-
-    pub fn dir(&self) -> &Path {
-        self.dir.path()
-    }
-
-    pub async fn shutdown(self) {
-        self.agent.shutdown().await;
     }
 }
 

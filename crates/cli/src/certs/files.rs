@@ -30,10 +30,8 @@ impl New {
 
 /// Writes all files or, if one of them exists and `force` is not set, none.
 pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
-    for New { path, .. } in files {
-        if !force && is_there(path) {
-            return Err(exists(path));
-        }
+    if let Some(file) = files.iter().find(|file| !force && is_there(&file.path)) {
+        return Err(exists(&file.path));
     }
     // All files are complete before the first gets its name, so that a key and its certificate change almost at once.
     let written: Result<Vec<NamedTempFile>, Failure> =

@@ -5,13 +5,10 @@ use super::files::{self, New};
 use super::names::{CommonName, Host};
 use crate::failure::Failure;
 use crate::moment::Age;
-use crate::output::{self, Output};
 use clap::Args;
 use rand::RngExt as _;
 use seedlog_agent::GossipKeys;
-use serde_json::json;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::PathBuf;
 
 /// The common name of all servers' certificates. The policy allows it the action `peer`.
 pub const SERVER: &str = "server";
@@ -27,7 +24,7 @@ p, root, *, consume
 p, root, *, admin
 ";
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(after_help = "\
 Creates these files; a key is readable only by its owner:
   ca.pem, ca-key.pem                       the certificate authority (CA); keep its key off the nodes
@@ -56,18 +53,6 @@ pub struct Init {
     /// authority are then worthless. The gossip key, the model and the policy stay
     #[arg(long)]
     pub force: bool,
-}
-
-impl Init {
-    /// The command's defaults.
-    pub fn for_this_machine(dir: &Path) -> Init {
-        Init { dir: dir.to_owned(), host: Vec::new(), valid_for: None, force: false }
-    }
-}
-
-pub fn run(args: Init, format: Output) -> Result<ExitCode, Failure> {
-    let paths: Vec<String> = create(&args)?.iter().map(|path| path.display().to_string()).collect();
-    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
 }
 
 /// Creates all files and returns their paths.

@@ -6,11 +6,8 @@ use super::init::{SERVER, VALID_FOR_MS};
 use super::names::{CommonName, Host, SpiffeId};
 use crate::failure::Failure;
 use crate::moment::Age;
-use crate::output::{self, Output};
 use clap::Args;
-use serde_json::json;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -50,7 +47,8 @@ pub struct Issue {
     pub force: bool,
 }
 
-pub fn run(args: Issue, format: Output) -> Result<ExitCode, Failure> {
+/// Creates the certificate and its key, and returns their paths.
+pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     let Issue { dir, name, host, cn, spiffe_id, valid_for, force } = args;
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is no name for a file in {}", dir.display())));
@@ -65,15 +63,10 @@ pub fn run(args: Issue, format: Output) -> Result<ExitCode, Failure> {
         ),
     };
     let default = if host.is_empty() { &name } else { SERVER };
-    let cn = match cn {
-        Some(cn) => cn,
-        None => {
-            default.parse().map_err(|why| Failure::usage(format!("{default:?} is no common name: {why}; set --cn")))?
-        }
-    };
+    let no_name = |why| Failure::usage(format!("{default:?} is no common name: {why}; set --cn"));
+    let cn = cn.map_or_else(|| default.parse().map_err(no_name), Ok)?;
     let subject = Subject { name: cn, hosts: host, spiffe: spiffe_id };
     let written = Authority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
     files::write(&written, force)?;
-    let paths = written.map(|file| file.path.display().to_string());
-    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
+    Ok(written.map(|file| file.path).into())
 }

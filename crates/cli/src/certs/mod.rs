@@ -7,11 +7,11 @@ mod issue;
 mod names;
 mod show;
 
-use crate::failure::Failure;
-use crate::output::Output;
+use crate::failure::{Exit, Failure};
+use crate::output::{self, Output};
 use clap::{Args, Subcommand};
+use serde_json::json;
 use std::path::Path;
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -37,13 +37,15 @@ enum Command {
 
 /// Creates the files for nodes on this machine, as `seedlog certs init DIR` does.
 pub fn create(dir: &Path) -> Result<(), Failure> {
-    init::create(&init::Init::for_this_machine(dir)).map(drop)
+    init::create(&init::Init { dir: dir.to_owned(), ..Default::default() }).map(drop)
 }
 
-pub fn run(args: Certs, format: Output) -> Result<ExitCode, Failure> {
-    match args.command {
-        Command::Init(args) => init::run(args, format),
-        Command::Issue(args) => issue::run(args, format),
-        Command::Show(args) => show::run(args, format),
-    }
+pub fn run(args: Certs, format: Output) -> Exit {
+    let created = match args.command {
+        Command::Init(args) => init::create(&args)?,
+        Command::Issue(args) => issue::create(args)?,
+        Command::Show(args) => return show::run(args, format),
+    };
+    let paths: Vec<String> = created.iter().map(|path| path.display().to_string()).collect();
+    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
 }

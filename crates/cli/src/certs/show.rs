@@ -1,7 +1,7 @@
 //! `seedlog certs show FILE..`.
 
 use super::files;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment::shown;
 use crate::output::{self, Output};
 use clap::Args;
@@ -11,7 +11,6 @@ use serde::Serialize;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 
@@ -40,7 +39,7 @@ struct Shown {
     identity: Option<String>,
 }
 
-pub fn run(args: Show, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: Show, format: Output) -> Exit {
     let mut all = Vec::new();
     for file in &args.files {
         all.extend(certificates(file)?);

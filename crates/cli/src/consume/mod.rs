@@ -7,7 +7,7 @@ mod source;
 mod start;
 
 use crate::connect::{self, ClusterConnection};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{Output, Reader, written};
 use crate::own_trace::OwnTrace;
@@ -124,11 +124,11 @@ pub struct Consume {
     pub trace: OwnTrace,
 }
 
-pub async fn run(args: Consume, format: Output) -> Result<ExitCode, Failure> {
-    args.trace.around("seedlog consume", |span| consume(&args, span, format)).await
+pub async fn run(args: Consume, format: Output) -> Exit {
+    args.trace.around("seedlog consume", async |span| consume(&args, span, format).await).await
 }
 
-async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> Result<ExitCode, Failure> {
+async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> Exit {
     if format == Output::Json && (args.raw || args.format.is_some()) {
         return Err(Failure::usage("--output json cannot be used with --raw or --format"));
     }

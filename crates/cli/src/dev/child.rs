@@ -85,15 +85,7 @@ impl Child {
         Ok(status)
     }
 
-    pub fn terminate(&self) {
-        self.signal(libc::SIGTERM);
-    }
-
-    pub fn kill(&self) {
-        self.signal(libc::SIGKILL);
-    }
-
-    fn signal(&self, signal: i32) {
+    pub fn signal(&self, signal: i32) {
         if self.has_ended() {
             return;
         }
@@ -107,7 +99,7 @@ impl Drop for Child {
     /// Leaves no process behind.
     fn drop(&mut self) {
         if !self.has_ended() {
-            self.kill();
+            self.signal(libc::SIGKILL);
             let _ = self.process.wait();
         }
     }

@@ -5,14 +5,15 @@ use super::curl_lines;
 use super::dir::Dir;
 use super::place::Place;
 use super::secured::Secured;
-use crate::connect::ADDR;
-use crate::failure::Failure;
+use crate::connect::{self, ADDR};
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use crate::signals::Signals;
-use seedlog_client::{Client, Dialer, Options, Role, Server};
+use seedlog_client::{Role, Server};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk as _, RealDisk};
 use serde_json::{Value, json};
+use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::io;
 use std::process::{ExitCode, ExitStatus};
@@ -43,7 +44,7 @@ pub async fn run(
     log: Option<&str>,
     mut signals: Signals,
     format: Output,
-) -> Result<ExitCode, Failure> {
+) -> Exit {
     let (sender, events) = mpsc::unbounded_channel();
     let mut cluster = Cluster { places, secured, children: Vec::new(), events };
     let all_processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -53,7 +54,7 @@ pub async fn run(
     }
     let ended = seedlog_runtime::select! {
         () = signals.next() => Ok(()),
-        failure = cluster.serve(&dir, format) => Err(failure),
+        failed = cluster.serve(&dir, format) => failed.map(|never| match never {}),
     };
     match &ended {
         Ok(()) => eprintln!("stopping all nodes: finishing the requests in progress (a second signal stops at once)"),
@@ -70,28 +71,21 @@ pub async fn run(
         eprintln!(
             "{} was started by another command and still runs; the data stays in {}",
             used.join(", "),
-            dir.path().display()
+            dir.path.display()
         );
-        dir.keep();
+        drop(dir.temporary.map(tempfile::TempDir::keep));
     }
     ended.and(stopped).map(|()| ExitCode::SUCCESS)
 }
 
 impl Cluster<'_> {
     /// Runs until a node fails.
-    async fn serve(&mut self, dir: &Dir, format: Output) -> Failure {
-        let leader = match clock::timeout(READY_MAX, self.ready()).await {
-            Ok(Ok(ready)) => ready,
-            Ok(Err(failure)) => return failure,
-            Err(_) => return Failure::new(format!("the cluster has no leader or too few voters after {READY_MAX:?}")),
-        };
+    async fn serve(&mut self, dir: &Dir, format: Output) -> Result<Infallible, Failure> {
+        let late = |_| Failure::new(format!("the cluster has no leader or too few voters after {READY_MAX:?}"));
+        let leader = clock::timeout(READY_MAX, self.ready()).await.map_err(late)??;
         match format {
             Output::Text => eprint!("{}", self.suggestions(leader, dir)),
-            Output::Json => {
-                if let Err(failure) = output::json(&self.as_json(leader, dir)) {
-                    return failure;
-                }
-            }
+            Output::Json => _ = output::json(&self.as_json(leader, dir))?,
         }
         let mut leads = leader;
         loop {
@@ -106,11 +100,7 @@ impl Cluster<'_> {
                 }
             };
             match event {
-                Some(Event::Closed(number)) => {
-                    if let Err(failure) = self.ended(number) {
-                        return failure;
-                    }
-                }
+                Some(Event::Closed(number)) => self.ended(number)?,
                 Some(Event::Ready) => {}
                 None => unreachable!("the end of the last child is a failure, which returns above"),
             }
@@ -171,11 +161,8 @@ impl Cluster<'_> {
     }
 
     async fn ask(&self, number: usize) -> Option<Vec<Server>> {
-        let dialer =
-            self.secured.map_or_else(|| Ok(Dialer::default()), |secured| secured.client_tls().dialer()).ok()?;
-        let options = Options { dialer, ..Options::default() };
-        let client = Client::connect_with(&self.places[number].rpc_addr().to_string(), options).ok()?;
-        client.servers().await.ok()
+        let dialer = self.secured.map(Secured::client_tls).unwrap_or_default().dialer().ok()?;
+        connect::client(&self.places[number].rpc_addr().to_string(), &dialer).ok()?.servers().await.ok()
     }
 
     /// The number of the leader, as a running node knows it.
@@ -202,24 +189,21 @@ impl Cluster<'_> {
     }
 
     async fn stop(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        match clock::timeout(STOP_MAX, self.all_ended(signals)).await {
-            Ok(ended) => ended,
-            Err(_) => {
-                self.children.iter().for_each(Child::kill);
-                Err(Failure::new(format!("some nodes had not stopped after {STOP_MAX:?} and were killed")))
-            }
-        }
+        clock::timeout(STOP_MAX, self.all_ended(signals)).await.unwrap_or_else(|_| {
+            self.children.iter().for_each(|child| child.signal(libc::SIGKILL));
+            Err(Failure::new(format!("some nodes had not stopped after {STOP_MAX:?} and were killed")))
+        })
     }
 
     /// Stops all nodes at the same time, so that the leader transfers the leadership as rarely as possible.
     async fn all_ended(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        self.children.iter().for_each(Child::terminate);
+        self.children.iter().for_each(|child| child.signal(libc::SIGTERM));
         let mut failed = Ok(());
         while self.children.iter().any(|child| !child.has_ended()) {
             let event = seedlog_runtime::select! {
                 event = self.events.recv() => event,
                 () = signals.next() => {
-                    self.children.iter().for_each(Child::terminate);
+                    self.children.iter().for_each(|child| child.signal(libc::SIGTERM));
                     continue;
                 }
             };
@@ -246,7 +230,7 @@ impl Cluster<'_> {
         json!({
             "nodes": nodes.collect::<Vec<_>>(),
             "leader": self.places[leader].name,
-            "data_dir": dir.path().display().to_string(),
+            "data_dir": dir.path.display().to_string(),
             "pid": std::process::id(),
         })
     }
@@ -273,8 +257,8 @@ impl Cluster<'_> {
              seedlog topic list\n  \
              seedlog cluster nodes\n  \
              kill -9 {}; sleep 3; seedlog cluster nodes\n\nCtrl-C stops all nodes\n\n",
-            dir.path().display(),
-            if dir.is_temporary() { " (removed at exit; keep it with --keep or --data-dir DIR)" } else { "" },
+            dir.path.display(),
+            if dir.temporary.is_some() { " (removed at exit; keep it with --keep or --data-dir DIR)" } else { "" },
             curl_lines(at(first), at(last), self.secured),
             addrs.join(","),
             self.children[leader].pid(),

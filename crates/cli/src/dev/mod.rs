@@ -6,10 +6,11 @@ mod dir;
 mod place;
 mod secured;
 
+use crate::agent::security::{Security, flags_for};
 use crate::agent::telemetry::Flags;
 use crate::connect::RPC_PORT;
 use crate::doctor;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::host_port::HostPort;
 use crate::logs::Logs;
 use crate::node::{self, IfNotReady};
@@ -86,7 +87,7 @@ pub struct Dev {
     pub telemetry: Flags,
 }
 
-pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Result<ExitCode, Failure> {
+pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Exit {
     let mut signals = Signals::install()?;
     let http_addr = args.http_addr.resolve().await;
     let http_addr = http_addr.map_err(|why| Failure::new(format!("--http-addr {}: {why}", args.http_addr)))?;
@@ -97,21 +98,21 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Re
         )));
     }
     let dir = Dir::choose(args.data_dir.as_deref(), args.keep)?;
-    refuse_other_nodes(dir.path(), args.nodes).await?;
-    let secured = if args.tls { Some(Secured::choose(dir.path())?) } else { None };
+    refuse_other_nodes(&dir.path, args.nodes).await?;
+    let secured = if args.tls { Some(Secured::choose(&dir.path)?) } else { None };
     if args.nodes > 1 {
-        let mut places = place::places(args.nodes, args.rpc_port, http_addr, args.http_addr.name(), dir.path())?;
+        let mut places = place::places(args.nodes, args.rpc_port, http_addr, args.http_addr.name(), &dir.path)?;
         for place in &mut places {
-            place.security = secured.as_ref().map(Secured::arguments);
+            place.security = secured.as_ref().map(|secured| flags_for(&secured.dir));
             place.telemetry = args.telemetry.arguments();
         }
         return cluster::run(&places, dir, secured.as_ref(), log, signals, format).await;
     }
-    let mut config = Config::new(dir.path().to_owned(), (Ipv4Addr::LOCALHOST, args.rpc_port).into());
+    let mut config = Config::new(dir.path.to_owned(), (Ipv4Addr::LOCALHOST, args.rpc_port).into());
     config.http_addr = Some(http_addr);
     config.http_hosts = args.http_addr.name().into_iter().collect();
     config.node_name = "dev".to_owned();
-    let security = secured.as_ref().map(Secured::security);
+    let security = secured.as_ref().map(|secured| Security::in_dir(&secured.dir));
     if let Some(security) = &security {
         security.apply(&mut config).await.map_err(Failure::usage)?;
     }
@@ -119,16 +120,16 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Re
     let checked = doctor::node::Node::new(&config, security.as_ref())?;
     config.program = Some(doctor::node::Running::start(checked, Vec::new(), logs));
     let Some(agent) = node::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
-    let say_ready = |agent: &Agent| say_ready(agent, &dir, secured.as_ref(), format);
-    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), say_ready)).await
+    let print_ready = |agent: &Agent| print_ready(agent, &dir, secured.as_ref(), format);
+    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), print_ready)).await
 }
 
-fn say_ready(agent: &Agent, dir: &Dir, secured: Option<&Secured>, format: Output) -> Result<(), Failure> {
+fn print_ready(agent: &Agent, dir: &Dir, secured: Option<&Secured>, format: Output) -> Result<(), Failure> {
     if format == Output::Json {
         let ready = json!({
             "rpc_addr": agent.rpc_addr().to_string(),
             "http_addr": agent.http_addr().map(|addr| addr.to_string()),
-            "data_dir": dir.path().display().to_string(),
+            "data_dir": dir.path.display().to_string(),
             "pid": std::process::id(),
         });
         output::json(&ready)?;
@@ -191,7 +192,7 @@ fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>) -> String {
          seedlog topic list{addr}\n  \
          seedlog status{addr}\n\nCtrl-C stops it\n\n",
         agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}")),
-        dir.path().display(),
-        if dir.is_temporary() { " (removed at exit; keep it with --data-dir DIR)" } else { "" },
+        dir.path.display(),
+        if dir.temporary.is_some() { " (removed at exit; keep it with --data-dir DIR)" } else { "" },
     )
 }

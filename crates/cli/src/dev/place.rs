@@ -81,12 +81,9 @@ impl Place {
         add("--bootstrap-expect", names.join(","));
         add("--start-join-addrs", addrs.join(","));
         arguments.extend(self.telemetry.iter().cloned());
-        if let Some(flags) = &self.security {
-            arguments.extend(flags.iter().cloned());
-            return arguments;
-        }
+        arguments.extend(self.security.iter().flatten().cloned());
         // The user has chosen this address with --http-addr.
-        if !self.http_addr.ip().to_canonical().is_loopback() {
+        if self.security.is_none() && !self.http_addr.ip().to_canonical().is_loopback() {
             arguments.push("--insecure".to_owned());
         }
         arguments

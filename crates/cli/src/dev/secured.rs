@@ -1,6 +1,5 @@
 //! `seedlog dev --tls`: the certificates of the nodes, and how clients use them.
 
-use crate::agent::security::{Security, flags_for};
 use crate::certs;
 use crate::failure::Failure;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ const CLIENT: [&str; 3] = ["ca.pem", "root-client.pem", "root-client-key.pem"];
 
 /// A directory as `seedlog certs init` makes it.
 pub struct Secured {
-    dir: PathBuf,
+    pub dir: PathBuf,
 }
 
 impl Secured {
@@ -21,16 +20,6 @@ impl Secured {
             certs::create(&dir)?;
         }
         Ok(Secured { dir })
-    }
-
-    /// The settings of a node.
-    pub fn security(&self) -> Security {
-        Security::in_dir(&self.dir)
-    }
-
-    /// The flags of `seedlog agent`.
-    pub fn arguments(&self) -> Vec<String> {
-        flags_for(&self.dir)
     }
 
     /// The flags with which a client may do everything.

@@ -1,14 +1,14 @@
 //! Does what a client of Kafka does: asks for the brokers at the given address, and connects to each of them.
 
 use super::found::Located;
-use crate::connect::{Found, own_of};
+use crate::connect::{self, Found, own_of};
 use crate::host_port::HostPort;
 use crate::status::{self, Member};
 use futures_util::future::join_all;
 use seedlog_agent::{broker_id, finding};
 use seedlog_client::kafka::Connection;
 use seedlog_client::kafka::messages::{ApiVersionsRequest, Broker, MetadataRequest, MetadataResponse};
-use seedlog_client::{Certainty, Client, Dialer, Options, Server};
+use seedlog_client::{Certainty, Dialer, Server};
 use seedlog_runtime::network::is_loopback;
 use seedlog_runtime::{clock, resolve};
 use std::collections::BTreeMap;
@@ -128,7 +128,7 @@ async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
     }
     // No response of Kafka's protocol says which broker has sent it. The same port serves gRPC.
     let node = async {
-        let client = Client::connect_with(address, Options { dialer: dialer.clone(), ..Options::default() }).ok()?;
+        let client = connect::client(address, dialer).ok()?;
         own_of(&clock::timeout(ANSWER_MAX, client.members()).await.ok()?.ok()?).cloned().map(Box::new)
     };
     Reached::Node(node.await)

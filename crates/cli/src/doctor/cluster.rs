@@ -7,7 +7,7 @@ use crate::failure::{Failure, USAGE};
 use crate::status::{self, Member};
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
-use seedlog_client::{ApiError, Certainty, Client, Error, Finding, Options};
+use seedlog_client::{ApiError, Certainty, Dialer, Error, Finding};
 use seedlog_runtime::clock;
 use tonic::Code;
 
@@ -26,39 +26,38 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let dialer = connection.tls.dialer()?;
     let mut report = Report::default();
     let own = connection.tls.tls_cert.iter().chain(&connection.tls.tls_ca).map(|path| &**path);
-    report.add(None, certificates::expiring(own));
+    report.add(certificates::expiring(own));
     let given = match connect::answering(connection).await {
         Ok(found) => {
             let advice =
                 "name only the nodes of one cluster; a node joins another cluster only with an empty data directory";
             let mixed = connect::check_one_cluster(&found).err();
-            report.add(None, mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
+            report.add(mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
             found
         }
         Err(failure) if failure.exit_code() == USAGE => return Err(failure),
         Err(failure) if failure.is_refusal() => {
             let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and the \
                           CA of the nodes: see --tls-cert, --tls-key and --tls-ca";
-            report.add(None, [finding("ACCESS_REFUSED", Certainty::Certain, failure.to_string(), advice)]);
+            report.add([finding("ACCESS_REFUSED", Certainty::Certain, failure.to_string(), advice)]);
             return Ok(report);
         }
         Err(failure) => {
             let advice = "start a node, or name another node with --addr; on the machine of a node that does not \
                           start, run `seedlog doctor --config-file FILE`";
-            report.add(None, [finding("NO_ANSWER", Certainty::Certain, failure.to_string(), advice)]);
+            report.add([finding("NO_ANSWER", Certainty::Certain, failure.to_string(), advice)]);
             return Ok(report);
         }
     };
     let first = &given[0];
     report.members = status::all(first.members.clone(), &dialer).await;
     report.members.sort_by_key(Member::shown);
-    let options = Options { dialer, ..Options::default() };
     // Behind a load balancer, only the first connection leads to a known node.
     let is_balanced = status::have_one_address(&report.members);
     let answering = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
     let (asked, misleading) = join(
-        join_all(answering.map(|member| ask(member, first, &options, is_balanced, with_details))),
-        addresses::findings(&given, &report.members, &options.dialer),
+        join_all(answering.map(|member| ask(member, first, &dialer, is_balanced, with_details))),
+        addresses::findings(&given, &report.members, &dialer),
     )
     .await;
     for (found, answer) in asked.into_iter().collect::<Result<Vec<_>, _>>()? {
@@ -71,23 +70,23 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
     report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
     report.findings.extend(misleading.into_iter().map(|(_, located)| located));
-    let said = report.answers.iter().enumerate().flat_map(|(nth, answer)| {
+    let reported = report.answers.iter().enumerate().flat_map(|(nth, answer)| {
         // All nodes find the same about groups.
-        answer.said.findings.iter().filter_map(move |finding| match finding.reason.starts_with("GROUP_") {
+        answer.diagnosis.findings.iter().filter_map(move |finding| match finding.reason.starts_with("GROUP_") {
             true => (nth == 0).then(|| Located { node: None, finding: finding.clone() }),
             false => Some(Located { node: Some(answer.node.clone()), finding: finding.clone() }),
         })
     });
     let compared = compare::findings(&report.members, &report.answers);
-    report.findings = std::mem::take(&mut report.findings).into_iter().chain(said).chain(compared).collect();
+    report.findings = std::mem::take(&mut report.findings).into_iter().chain(reported).chain(compared).collect();
     report.findings.sort_by_key(|located| std::cmp::Reverse(located.finding.certainty));
     Ok(report)
 }
 
 impl Report {
-    fn add(&mut self, node: Option<&str>, found: impl IntoIterator<Item = Finding>) {
-        let located = |finding| Located { node: node.map(str::to_owned), finding };
-        self.findings.extend(found.into_iter().map(located));
+    /// Adds findings about the whole cluster or about this client.
+    fn add(&mut self, found: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(found.into_iter().map(|finding| Located { node: None, finding }));
     }
 }
 
@@ -95,18 +94,15 @@ impl Report {
 async fn ask(
     member: &Member,
     first: &Found,
-    options: &Options,
+    dialer: &Dialer,
     is_balanced: bool,
     with_details: bool,
 ) -> Result<(Option<Located>, Option<Answer>), Failure> {
     let (node, advertised) = (member.shown(), &member.listed.rpc_addr);
     let about = |finding| Some(Located { node: Some(node.clone()), finding });
     let (mut found, mut began) = (None, clock::now());
-    let mut answer = match Client::connect_with(advertised, options.clone()) {
-        Ok(_) if is_balanced => first.client.diagnose(with_details).await,
-        Ok(client) => client.diagnose(with_details).await,
-        Err(error) => return Err(Failure::new(error)),
-    };
+    let client = connect::client(advertised, dialer).map_err(Failure::new)?;
+    let mut answer = if is_balanced { &first.client } else { &client }.diagnose(with_details).await;
     if let (Err(error), true) = (&answer, is_first(member, first) && first.addr != *advertised)
         && is_unreachable(error)
     {
@@ -122,10 +118,10 @@ async fn ask(
     }
     let took_ms = began.elapsed().as_millis() as i64;
     match answer {
-        Ok(said) => {
+        Ok(diagnosis) => {
             // The node reads its clock between the request and the answer.
-            let ahead_ms = said.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
-            Ok((found, Some(Answer { node, said, ahead_ms, error_ms: took_ms / 2 + 1 })))
+            let ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
+            Ok((found, Some(Answer { node, diagnosis, ahead_ms, error_ms: took_ms / 2 + 1 })))
         }
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {

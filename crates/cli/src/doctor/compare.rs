@@ -47,7 +47,7 @@ fn settings(answers: &[Answer]) -> Vec<Finding> {
     let differing = |name: &&str| {
         let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for answer in answers {
-            let setting = answer.said.settings.iter().find(|setting| setting.name == **name);
+            let setting = answer.diagnosis.settings.iter().find(|setting| setting.name == **name);
             if let Some(setting) = setting {
                 nodes.entry(&setting.value).or_default().push(&answer.node);
             }
@@ -101,11 +101,11 @@ mod tests {
 
     fn answer(node: &str, ahead_ms: i64, heartbeat: &str) -> Answer {
         let setting = Setting { name: "heartbeat-ms".into(), value: heartbeat.into(), ..Setting::default() };
-        let said = DiagnoseResponse { settings: vec![setting], ..DiagnoseResponse::default() };
-        Answer { node: node.to_owned(), said, ahead_ms, error_ms: 10 }
+        let diagnosis = DiagnoseResponse { settings: vec![setting], ..DiagnoseResponse::default() };
+        Answer { node: node.to_owned(), diagnosis, ahead_ms, error_ms: 10 }
     }
 
-    fn said(found: impl IntoIterator<Item = Located>) -> Vec<String> {
+    fn lines(found: impl IntoIterator<Item = Located>) -> Vec<String> {
         let line = |found: Located| format!("{}: {}", found.node.unwrap_or_default(), found.finding.what);
         found.into_iter().map(line).collect()
     }
@@ -114,7 +114,7 @@ mod tests {
     fn the_clock_that_differs_from_most_is_named() {
         let clocks = |ahead: [i64; 3]| {
             let answers = [("a", ahead[0]), ("b", ahead[1]), ("c", ahead[2])];
-            said(clocks(&answers.map(|(node, ahead)| answer(node, ahead, "150"))))
+            lines(clocks(&answers.map(|(node, ahead)| answer(node, ahead, "150"))))
         };
         assert_eq!(clocks([0, 500, 1000]), Vec::<String>::new());
         // This client's clock does not matter.
@@ -138,7 +138,7 @@ mod tests {
         assert!(voters(&members).is_some());
         members[0].listed.cluster_id = "c1".to_owned();
         members[4].listed.cluster_id = "c2".to_owned();
-        let found = said(members.iter().filter_map(|member| foreign(member, &members)));
+        let found = lines(members.iter().filter_map(|member| foreign(member, &members)));
         assert_eq!(found, ["node-5 (5): the node belongs to the cluster c2, and gossips with the nodes of c1"]);
     }
 }

@@ -30,7 +30,7 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
     let (heartbeat, has_peers) = (config.heartbeat, !config.join.is_empty());
     let (checked, dir) = blocking(move || {
         let (mut checked, dir) = of_files_and_ports(&config);
-        checked.extend(settings.telemetry().debug_dir().and_then(|dir| unwritable(&RealDisk::new(), dir).1));
+        checked.extend(settings.telemetry().debug_dir.and_then(|dir| unwritable(&RealDisk::new(), &dir.value).1));
         config.data_dir = dir.clone();
         let node = Node::new(&config, Some(&settings.security()));
         checked.extend(node.map_or_else(|why| vec![wrong_setting(why)], |node| node.findings(None)));
@@ -83,12 +83,9 @@ fn of_files_and_ports(config: &Config) -> (Vec<Finding>, PathBuf) {
     }
     let mut found = Vec::new();
     if is_known {
-        match disk.lock(&config.data_dir.join("lock")) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                eprintln!("seedlog: a node uses this data directory now, so the ports were not checked");
-                return (found, dir);
-            }
-            _ => {}
+        if disk.lock(&config.data_dir.join("lock")).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            eprintln!("seedlog: a node uses this data directory now, so the ports were not checked");
+            return (found, dir);
         }
         if let Err(error) = DataDir::read_identity(&disk, &config.data_dir) {
             found.push(unusable(error.to_string()));

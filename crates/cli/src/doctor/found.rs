@@ -10,11 +10,11 @@ pub struct Located {
     pub finding: Finding,
 }
 
-/// What a node said about itself.
+/// What a node reports about itself.
 #[derive(Debug, Default)]
 pub struct Answer {
     pub node: String,
-    pub said: DiagnoseResponse,
+    pub diagnosis: DiagnoseResponse,
     /// By how many milliseconds the node's clock is ahead of this machine's, and how wrong this number can be.
     pub ahead_ms: i64,
     pub error_ms: i64,

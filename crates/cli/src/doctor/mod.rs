@@ -12,7 +12,7 @@ mod space;
 
 use crate::agent::args::flags;
 use crate::connect::Connection;
-use crate::failure::{FINDINGS, Failure};
+use crate::failure::{Exit, FINDINGS};
 use crate::output::{self, Output};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args};
@@ -51,7 +51,7 @@ fn without_settings(arg: Arg) -> Arg {
     if arg.get_id() == "config-file" { arg.alias("config") } else { arg.hide(true) }
 }
 
-pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Exit {
     let given = given.subcommand_matches("doctor").expect("the subcommand is `doctor`");
     let is_given = |flag: Arg| given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine);
     let (findings, checked) = if flags().any(is_given) {

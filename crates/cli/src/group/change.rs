@@ -3,7 +3,7 @@
 use super::show;
 use crate::connect::{self, Connection, Found};
 use crate::consume::StartAt;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use crate::table::table;
 use crate::topic::confirm;
@@ -13,7 +13,6 @@ use seedlog_client::{
 };
 use seedlog_runtime::clock;
 use serde_json::json;
-use std::process::ExitCode;
 use std::time::Duration;
 
 #[derive(Debug, Args)]
@@ -74,8 +73,8 @@ pub struct Delete {
     connection: Connection,
 }
 
-pub async fn seek(args: Seek, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn seek(args: Seek, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
     let names = match &args.topic {
         Some(name) => vec![name.clone()],
@@ -117,7 +116,7 @@ pub async fn seek(args: Seek, format: Output) -> Result<ExitCode, Failure> {
             (json, [topic, partition.to_string(), old.map_or("-".to_owned(), |it| it.to_string()), offset.to_string()])
         })
         .unzip();
-    output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], &rows))
+    output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], rows))
 }
 
 async fn offset_of(
@@ -142,8 +141,8 @@ async fn offset_of(
     })
 }
 
-pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn delete(args: Delete, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
     let group = client.describe_group(&args.name).await.map_err(failed)?;
     let offsets = |count| counted(count, "committed offset");

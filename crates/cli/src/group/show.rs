@@ -1,25 +1,19 @@
 //! `seedlog group list` and `seedlog group describe`.
 
 use crate::connect::{self, Connection, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use crate::table::table;
 use clap::Args;
 use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const LIST_HELP: &str = "\
 The list has the groups that you may use. LAG is the number of records from the committed offsets on.
 
 Examples:
   seedlog group list
-  seedlog group list --output json | jq -r '.groups[] | select(.lag > 1000) | .name'")]
-pub struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
+  seedlog group list --output json | jq -r '.groups[] | select(.lag > 1000) | .name'";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -38,20 +32,20 @@ pub struct Describe {
     connection: Connection,
 }
 
-pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn list(connection: Connection, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&connection).await?;
     let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
     let row = |group: &Group| {
         let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
         let (members, lag) = (group.members.len().to_string(), lag(group).to_string());
         [group.name.clone(), state(group).to_owned(), members, lag, topics.join(",")]
     };
-    let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], &groups.iter().map(row).collect::<Vec<_>>());
+    let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], groups.iter().map(row));
     output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), &rows)
 }
 
-pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn describe(args: Describe, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
     output::result(format, &as_json(&group), &as_text(&group))
 }
@@ -69,16 +63,16 @@ fn as_text(group: &Group) -> String {
             let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
             [shown(&member.id), shown(&member.host), shown(&member.instance_id), count.to_string()]
         };
-        let rows: Vec<_> = group.members.iter().map(row).collect();
-        text += &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], &rows));
+        text +=
+            &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row)));
     }
     let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
         let (partition, end) = (it.partition.to_string(), it.next_offset.to_string());
         [topic.name.clone(), partition, number(it.offset), end, number(it.lag), shown(&it.member_id)]
     };
-    let rows: Vec<_> = partitions(group).map(row).collect();
-    text += &format!("\n{}", table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], &rows));
+    text +=
+        &format!("\n{}", table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row)));
     if partitions(group).any(|(_, it)| it.offset.is_none() && it.first_offset < it.next_offset) {
         text += "\nThe lag leaves out the partitions without a committed offset.\n";
     }

@@ -3,7 +3,7 @@
 mod connections;
 mod services;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::signals::Signals;
 use axum::Router;
 use axum::body::Bytes;
@@ -42,7 +42,7 @@ pub struct Hook {
     pub listen: String,
 }
 
-pub async fn run(args: Hook) -> Result<ExitCode, Failure> {
+pub async fn run(args: Hook) -> Exit {
     let mut signals = Signals::install()?;
     let cannot = |error| Failure::new(format!("cannot listen on {}: {error}", args.listen));
     let listener = TcpListener::bind(&args.listen).await.map_err(cannot)?;

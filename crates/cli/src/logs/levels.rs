@@ -74,12 +74,9 @@ fn directive(given: &str) -> Result<Directive, String> {
     if !LEVELS.contains(&level.to_lowercase().as_str()) {
         return wrong(format!("{level:?} is no level; the levels are {}", LEVELS.join(", ")));
     }
-    let Some(module) = module else {
-        return given.parse().map_err(|error| format!("{given:?}: {error}"));
-    };
-    let name = module.split("::").next().unwrap_or_default();
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if !module.split("::").all(is_name) || (name.starts_with("seedlog") && !MODULES.contains(&name)) {
+    let is_unknown = |name: &str| name.starts_with("seedlog") && !MODULES.contains(&name);
+    if let Some(module) = module.filter(|it| !it.split("::").all(is_name) || it.split("::").take(1).any(is_unknown)) {
         return wrong(format!("{module:?} is no module; the modules are {}, requests and audit", MODULES.join(", ")));
     }
     given.parse().map_err(|error| format!("{given:?}: {error}"))

@@ -9,7 +9,7 @@ mod recent;
 mod stderr;
 
 use clap::ValueEnum;
-use recent::{Recent, Tee};
+use recent::Recent;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
 pub use stderr::print_message;
@@ -72,7 +72,7 @@ fn lines<S>(is_json: bool, has_colours: bool, recent: Arc<Recent>) -> Box<dyn La
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
-    let layer = fmt::layer().with_writer(Tee(recent)).with_ansi(has_colours && !is_json);
+    let layer = fmt::layer().with_writer(recent).with_ansi(has_colours && !is_json);
     match is_json {
         true => layer.json().flatten_event(true).with_span_list(false).boxed(),
         false => layer.boxed(),

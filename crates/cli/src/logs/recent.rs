@@ -3,8 +3,7 @@
 use super::stderr;
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex};
-use tracing_subscriber::fmt::MakeWriter;
+use std::sync::Mutex;
 
 /// Enough for some thousand lines, and small beside the memory of a node.
 const BYTES_MAX: usize = 256 << 10;
@@ -43,20 +42,10 @@ fn without_colours(line: &str) -> String {
 }
 
 /// Writes each line to stderr, and keeps it.
-pub struct Tee(pub Arc<Recent>);
-
-impl<'a> MakeWriter<'a> for Tee {
-    type Writer = &'a Tee;
-
-    fn make_writer(&'a self) -> &'a Tee {
-        self
-    }
-}
-
-impl Write for &Tee {
+impl Write for &Recent {
     /// `line` is a whole line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.push(line);
+        self.push(line);
         stderr::write(line).map(|()| line.len())
     }
 

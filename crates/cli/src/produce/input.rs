@@ -46,22 +46,21 @@ impl Input {
         Input::new(io::empty(), None, CHUNK_BYTES)
     }
 
-    /// Reads the next chunk, as soon as there is any input. The chunk is empty at the end of the input.
-    pub async fn next(mut self) -> (Input, io::Result<Bytes>) {
-        seedlog_runtime::blocking(move || {
-            let mut chunk = vec![0; self.chunk_bytes];
-            let read = loop {
-                match self.reader.read(&mut chunk) {
+    /// Reads the next chunk, as soon as there is any input. `None` is the end. Dropping the future ends the input.
+    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        let (mut reader, chunk_bytes) = (std::mem::replace(&mut self.reader, Box::new(io::empty())), self.chunk_bytes);
+        let (reader, mut chunk, read) = seedlog_runtime::blocking(move || {
+            let mut chunk = vec![0; chunk_bytes];
+            loop {
+                match reader.read(&mut chunk) {
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    read => break read,
+                    read => return (reader, chunk, read),
                 }
-            };
-            let chunk = read.map(|bytes| {
-                chunk.truncate(bytes);
-                Bytes::from(chunk)
-            });
-            (self, chunk)
+            }
         })
-        .await
+        .await;
+        self.reader = reader;
+        chunk.truncate(read?);
+        Ok((!chunk.is_empty()).then(|| chunk.into()))
     }
 }

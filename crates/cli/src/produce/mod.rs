@@ -11,13 +11,13 @@ mod send;
 mod summary;
 
 use crate::connect::{self, ClusterConnection};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{Output, counted};
 use crate::own_trace::OwnTrace;
 use crate::signals::Signals;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use input::Input;
 use record::Template;
 use resume::Progress;
@@ -134,11 +134,11 @@ pub struct Produce {
     pub trace: OwnTrace,
 }
 
-pub async fn run(args: Produce, format: Output) -> Result<ExitCode, Failure> {
-    args.trace.around("seedlog produce", |span| produce(&args, span, format)).await
+pub async fn run(args: Produce, format: Output) -> Exit {
+    args.trace.around("seedlog produce", async |span| produce(&args, span, format).await).await
 }
 
-async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Result<ExitCode, Failure> {
+async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Exit {
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
     let (mut resumed, input) = if args.resume {
         let (progress, input) =
@@ -165,7 +165,10 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
     let producer = cluster.in_span(span).producer(options);
 
     let input_bytes = input.bytes;
-    let progress = progress(input_bytes);
+    let progress = match input_bytes {
+        Some(_) => crate::progress::bar(input_bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
+        None => crate::progress::bar(None, "{spinner} {bytes} {bytes_per_sec}"),
+    };
     let skipped = Arc::new(AtomicU64::new(0));
     let messages = args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect();
     let sender = Sender {
@@ -378,14 +381,4 @@ async fn settle(unsettled: &mut Unsettled, summary: &mut Summary, progress: &Pro
         }
     }
     None
-}
-
-/// indicatif draws only on a terminal.
-fn progress(bytes: Option<u64>) -> ProgressBar {
-    let (bar, template) = match bytes {
-        Some(bytes) => (ProgressBar::new(bytes), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
-        None => (ProgressBar::no_length(), "{spinner} {bytes} {bytes_per_sec}"),
-    };
-    bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(10));
-    bar.with_style(ProgressStyle::with_template(template).expect("the template is constant"))
 }

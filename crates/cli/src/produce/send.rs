@@ -19,6 +19,9 @@ pub struct Sent {
     pub place: Place,
 }
 
+/// Takes the sent records to [`Unsettled`].
+type Queue = mpsc::UnboundedSender<Sent>;
+
 /// The sent records whose outcome the command has not read yet, in the order of the input.
 pub struct Unsettled {
     sent: mpsc::UnboundedReceiver<Sent>,
@@ -78,12 +81,7 @@ pub struct Sender {
 }
 
 /// Sends the input. Ends early at a line that cannot be a record, and when the producer takes no more records.
-pub async fn send(
-    input: Input,
-    sender: Sender,
-    resumed: Option<&mut Progress>,
-    sent: mpsc::UnboundedSender<Sent>,
-) -> Result<(), Why> {
+pub async fn send(input: Input, sender: Sender, resumed: Option<&mut Progress>, sent: Queue) -> Result<(), Why> {
     let sending = async {
         match sender.whole {
             _ if !sender.messages.is_empty() => messages(&sender, &sent).await,
@@ -97,22 +95,16 @@ pub async fn send(
     }
 }
 
-async fn messages(sender: &Sender, sent: &mpsc::UnboundedSender<Sent>) -> Result<(), Why> {
+async fn messages(sender: &Sender, sent: &Queue) -> Result<(), Why> {
     for (number, message) in (1..).zip(&sender.messages) {
         sender.send(message, number, message.len() as u64, None, sent).await?;
     }
     Ok(())
 }
 
-async fn whole(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<Sent>) -> Result<(), Why> {
+async fn whole(mut input: Input, sender: &Sender, sent: &Queue) -> Result<(), Why> {
     let mut all = BytesMut::new();
-    loop {
-        let (rest, chunk) = input.next().await;
-        input = rest;
-        let chunk = chunk.map_err(Why::Input)?;
-        if chunk.is_empty() {
-            break;
-        }
+    while let Some(chunk) = input.next().await.map_err(Why::Input)? {
         all.extend_from_slice(&chunk);
         if all.len() > LINE_BYTES_MAX {
             return Err(Why::TooLarge { max: LINE_BYTES_MAX });
@@ -122,20 +114,9 @@ async fn whole(mut input: Input, sender: &Sender, sent: &mpsc::UnboundedSender<S
     sender.send(&all.freeze(), 1, input_bytes, None, sent).await
 }
 
-async fn lines(
-    mut input: Input,
-    sender: &Sender,
-    mut resumed: Option<&mut Progress>,
-    sent: &mpsc::UnboundedSender<Sent>,
-) -> Result<(), Why> {
+async fn lines(mut input: Input, sender: &Sender, mut resumed: Option<&mut Progress>, sent: &Queue) -> Result<(), Why> {
     let mut lines = Lines::default();
-    loop {
-        let (rest, chunk) = input.next().await;
-        input = rest;
-        let chunk = chunk.map_err(Why::Input)?;
-        if chunk.is_empty() {
-            break;
-        }
+    while let Some(chunk) = input.next().await.map_err(Why::Input)? {
         let (complete, too_long) = lines.push(chunk);
         let first = lines.next_number() - complete.len() as u64;
         if let Some(progress) = &mut resumed {
@@ -189,7 +170,7 @@ impl Sender {
         number: u64,
         input_bytes: u64,
         resumed: Option<&mut Progress>,
-        sent: &mpsc::UnboundedSender<Sent>,
+        sent: &Queue,
     ) -> Result<(), Why> {
         let is_checked = resumed.as_ref().is_some_and(|progress| !progress.is_new(number));
         let record = match self.record(line, number, is_checked) {

@@ -2,7 +2,7 @@
 
 mod survivor;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::output::{self, Output};
 use clap::Args;
@@ -12,7 +12,6 @@ use seedlog_runtime::disk::{Disk, RealDisk};
 use serde_json::json;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Arc;
 use survivor::Survivor;
 
@@ -45,11 +44,7 @@ pub struct Recover {
     pub yes: bool,
 }
 
-pub async fn run(args: Recover, format: Output) -> Result<ExitCode, Failure> {
-    seedlog_runtime::blocking(move || recover(&args, format)).await
-}
-
-fn recover(args: &Recover, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: Recover, format: Output) -> Exit {
     let (from, to) = (absolute(&args.from)?, absolute(&args.to)?);
     let refused = |dir: &Path, why: String| Failure::usage(format!("{}: {why}; nothing was changed", dir.display()));
     if to.starts_with(&from) {

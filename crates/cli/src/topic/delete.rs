@@ -2,13 +2,12 @@
 
 use super::named::{Named, Opened, partition};
 use super::show;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use clap::Args;
 use seedlog_client::{DEFAULT_TOPIC, Partition, Topic};
 use serde_json::json;
 use std::io::{self, IsTerminal as _};
-use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -55,7 +54,7 @@ pub struct Delete {
     topic: Named,
 }
 
-pub async fn trim(args: Trim, format: Output) -> Result<ExitCode, Failure> {
+pub async fn trim(args: Trim, format: Output) -> Exit {
     let Opened { addr, client, topic, .. } = args.topic.open().await?;
     let (number, &Partition { first_offset, next_offset, bytes, .. }) = partition(&topic, args.partition)?;
     if args.offset > next_offset {
@@ -71,7 +70,7 @@ pub async fn trim(args: Trim, format: Output) -> Result<ExitCode, Failure> {
     output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
 }
 
-pub async fn delete(args: Delete, format: Output) -> Result<ExitCode, Failure> {
+pub async fn delete(args: Delete, format: Output) -> Exit {
     if args.topic.name == DEFAULT_TOPIC {
         return Err(Failure::usage(
             "the topic \"default\" cannot be deleted; `seedlog topic trim` deletes its records",

@@ -29,7 +29,7 @@ impl Named {
     /// # Errors
     /// If no node answers, or the topic does not exist.
     pub async fn open(&self) -> Result<Opened, Failure> {
-        let Found { addr, client, .. } = connect::server(&self.connection).await?;
+        let Found { addr, client, .. } = connect::node(&self.connection).await?;
         let client = client.topic(&self.name);
         let mut described = client.describe().await.map_err(|error| Failure::call(&addr, error))?;
         let topic = described.topic.take().unwrap_or_default();

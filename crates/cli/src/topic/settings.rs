@@ -4,13 +4,12 @@ use super::delete::confirm;
 use super::named::{Named, Opened};
 use super::show;
 use crate::connect::{self, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
 use crate::size::Size;
 use clap::{ArgGroup, Args};
 use seedlog_client::{Retention, Topic, TopicChange};
-use std::process::ExitCode;
 use std::str::FromStr;
 
 #[derive(Debug, Args)]
@@ -139,16 +138,16 @@ impl<T: FromStr> FromStr for Limit<T> {
     }
 }
 
-pub async fn create(args: Create, format: Output) -> Result<ExitCode, Failure> {
+pub async fn create(args: Create, format: Output) -> Exit {
     let (settings, name) = (args.settings.change()?, &args.topic.name);
-    let Found { addr, client, .. } = connect::server(&args.topic.connection).await?;
+    let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
     let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::call(&addr, error))?;
     let partitions = counted(topic.partitions.len() as u64, "partition");
     let text = format!("created the topic {name:?} with {partitions}; retention: {}\n", show::retention_text(&topic));
     output::change(format, &show::as_json(&topic), &text)
 }
 
-pub async fn set(args: Set, format: Output) -> Result<ExitCode, Failure> {
+pub async fn set(args: Set, format: Output) -> Exit {
     let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
     if args.none {
         (change.bytes_max, change.age_ms_max) = (Some(0), Some(0));
@@ -170,8 +169,8 @@ pub async fn set(args: Set, format: Output) -> Result<ExitCode, Failure> {
     output::change(format, &show::as_json(&topic), &lines.into_iter().flatten().collect::<String>())
 }
 
-pub async fn fence(args: Fence, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.topic.connection).await?;
+pub async fn fence(args: Fence, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
     let change =
         TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
     let topic = client.topic(&args.topic.name).set_topic(change).await.map_err(|error| Failure::call(&addr, error))?;

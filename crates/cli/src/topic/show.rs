@@ -2,7 +2,7 @@
 
 use super::named::{Named, Opened, numbered};
 use crate::connect::{self, Connection, Found};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment::{self, Age};
 use crate::output::{self, Output, counted};
 use crate::size::Size;
@@ -11,20 +11,14 @@ use clap::Args;
 use indicatif::DecimalBytes;
 use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic};
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
-#[derive(Debug, Args)]
-#[command(after_help = "\
+pub const LIST_HELP: &str = "\
 The list has the topics that you may use. SIZE is what the live records take on each node; after a trim it is an
 estimate. RELOCATED is how much of the topic the leader has stored again, to free the dead bytes of other topics.
 
 Examples:
   seedlog topic list
-  seedlog topic list --output json | jq -r '.topics[].name'")]
-pub struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
+  seedlog topic list --output json | jq -r '.topics[].name'";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -39,8 +33,8 @@ pub struct Describe {
 /// With this cleanup policy, the limits do not apply.
 pub const KEEPS_ALL: &str = "compact";
 
-pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
-    let Found { addr, client, .. } = connect::server(&args.connection).await?;
+pub async fn list(connection: Connection, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::node(&connection).await?;
     let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
     let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes } = listed;
     let row = |topic: &Topic| {
@@ -53,8 +47,7 @@ pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
             retention_text(topic),
         ]
     };
-    let rows: Vec<_> = topics.iter().map(row).collect();
-    let rows = table(["NAME", "PARTITIONS", "RECORDS", "SIZE", "RELOCATED", "RETENTION"], &rows);
+    let rows = table(["NAME", "PARTITIONS", "RECORDS", "SIZE", "RELOCATED", "RETENTION"], topics.iter().map(row));
     let on_disk = format!("{} in {}", DecimalBytes(log_bytes), counted(segments.into(), "segment"));
     let topics: Vec<Value> = topics.iter().map(as_json).collect();
     let dead_bytes = log_bytes.saturating_sub(live_bytes);
@@ -76,7 +69,7 @@ pub async fn list(args: List, format: Output) -> Result<ExitCode, Failure> {
     )
 }
 
-pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failure> {
+pub async fn describe(args: Describe, format: Output) -> Exit {
     let Opened { topic, described, .. } = args.topic.open().await?;
     let mut json = as_json(&topic);
     json["record_bytes_max"] = described.record_bytes_max.into();
@@ -95,8 +88,7 @@ pub async fn describe(args: Describe, format: Output) -> Result<ExitCode, Failur
         let last = if last_time_ms > 0 { moment::shown(last_time_ms) } else { "never".to_owned() };
         [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
     };
-    let rows: Vec<_> = numbered(&topic).map(row).collect();
-    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], &rows);
+    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered(&topic).map(row));
     output::result(format, &json, &format!("{settings}\n{partitions}"))
 }
 

@@ -3,18 +3,13 @@
 mod calls;
 mod tree;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use calls::{Call, Calls};
 use clap::{Args, ValueHint};
-use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
-use seedlog_trace::SpanLine;
 use serde_json::json;
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
-
-const CHUNK_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -42,10 +37,10 @@ pub struct Trace {
     pub id: Option<String>,
 }
 
-pub async fn run(args: Trace, format: Output) -> Result<ExitCode, Failure> {
+pub fn run(args: Trace, format: Output) -> Exit {
     let mut calls = Calls::default();
     for file in args.files {
-        calls = seedlog_runtime::blocking(move || read(&file, &mut calls).map(|()| calls)).await?;
+        read(&file, &mut calls)?;
     }
     let all = calls.len();
     let chosen = match &args.id {
@@ -68,27 +63,17 @@ fn as_json(call: &Call) -> serde_json::Value {
 }
 
 /// Reads the spans of a file.
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "not a file of the log")]
 fn read(path: &Path, calls: &mut Calls) -> Result<(), Failure> {
     let unreadable = |error: io::Error| Failure::new(format!("cannot read {}: {error}", path.display()));
-    let file = RealDisk::new().open(&std::path::absolute(path).map_err(unreadable)?, OpenMode::Read);
-    let file = file.map_err(unreadable)?;
-    let (mut text, mut at, mut number) = (Vec::new(), 0, 0);
-    let mut chunk = vec![0; CHUNK_BYTES];
-    loop {
-        let bytes = file.read_at(&mut chunk, at).map_err(unreadable)?;
-        if bytes == 0 {
-            // A line without its end is one that the node did not finish.
-            return Ok(());
-        }
-        at += bytes as u64;
-        text.extend_from_slice(&chunk[..bytes]);
-        let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        for line in text[..complete].split_inclusive(|byte| *byte == b'\n') {
-            number += 1;
-            let span: SpanLine = serde_json::from_slice(line)
-                .map_err(|error| Failure::new(format!("line {number} of {} is no span: {error}", path.display())))?;
-            calls.add(span);
-        }
-        text.drain(..complete);
+    let mut file = BufReader::new(std::fs::File::open(path).map_err(unreadable)?);
+    let (mut line, mut number) = (Vec::new(), 0);
+    // A line without its end is one that the node did not finish.
+    while file.read_until(b'\n', &mut line).map_err(unreadable)? > 0 && line.ends_with(b"\n") {
+        number += 1;
+        let no_span = |error| Failure::new(format!("line {number} of {} is no span: {error}", path.display()));
+        calls.add(serde_json::from_slice(&line).map_err(no_span)?);
+        line.clear();
     }
+    Ok(())
 }

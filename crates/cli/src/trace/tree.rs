@@ -23,7 +23,7 @@ pub fn shown(call: &Call) -> String {
         rows.push(row(String::new(), root, start));
         below(&children, root, "", start, 1, &mut rows);
     }
-    format!("trace {} at {at}\n{}", call.trace_id(), table(["STEP", "NODE", "START", "TIME"], &rows))
+    format!("trace {} at {at}\n{}", call.trace_id(), table(["STEP", "NODE", "START", "TIME"], rows))
 }
 
 /// Adds the rows of all spans below `parent`.

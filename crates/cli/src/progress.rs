@@ -1,0 +1,9 @@
+//! Shows on stderr how far a command is.
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+/// indicatif draws only on a terminal.
+pub fn bar(length: Option<u64>, template: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("the template is constant");
+    ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr_with_hz(10)).with_style(style)
+}
