@@ -43,20 +43,18 @@ fn request(args: &Calls) -> ProduceRequest {
 }
 
 async fn unary(client: Client, args: &Calls, mut all: Recorder) -> Result<Recorder, tonic::Status> {
-    let tasks: Vec<_> = (0..args.in_flight)
-        .map(|_| {
-            let (mut client, request, mut recorder) = (client.clone(), request(args), all.beside());
-            let (records, bytes) = call_holds(args);
-            tokio::spawn(async move {
-                while recorder.goes_on() {
-                    let made = Instant::now();
-                    client.produce(request.clone()).await?;
-                    recorder.call(made, records, bytes);
-                }
-                Ok::<_, tonic::Status>(recorder)
-            })
-        })
-        .collect();
+    let ((records, bytes), mut tasks) = (call_holds(args), Vec::new());
+    for _ in 0..args.in_flight {
+        let (mut client, request, mut recorder) = (client.clone(), request(args), all.clone());
+        tasks.push(tokio::spawn(async move {
+            while recorder.goes_on() {
+                let made = Instant::now();
+                client.produce(request.clone()).await?;
+                recorder.call(made, records, bytes);
+            }
+            Ok::<_, tonic::Status>(recorder)
+        }));
+    }
     for task in tasks {
         all.add(&task.await.expect("no task panics")?);
     }

@@ -39,12 +39,6 @@ impl Recorder {
         Recorder { warm_until, until: warm_until + seconds, latency_ns, records: 0, warm_up_records: 0, value_bytes: 0 }
     }
 
-    /// A recorder for another client that measures during the same time.
-    pub fn beside(&self) -> Recorder {
-        let Recorder { warm_until, until, .. } = *self;
-        Recorder { warm_until, until, ..Recorder::start(Duration::ZERO, Duration::ZERO) }
-    }
-
     /// Whether the client should make another call.
     pub fn goes_on(&self) -> bool {
         Instant::now() < self.until

@@ -19,6 +19,7 @@ mod figures;
 mod files;
 mod kafka;
 mod large;
+mod load;
 mod machine;
 mod page;
 mod peers;

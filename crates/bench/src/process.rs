@@ -1,15 +1,14 @@
 //! Runs servers and clients as separate processes, so that none shares a heap or a runtime with another. All of them
 //! end with the benchmark, even if it is killed.
 
-use crate::args::Shape;
 use crate::error::{BenchError, io};
 use crate::figures::Figures;
-use clap::ValueEnum as _;
-use std::io::{BufRead, BufReader, Read};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek as _};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// Much longer than the largest log takes to open.
@@ -22,7 +21,7 @@ pub struct Server {
     pids: Vec<u32>,
     program: String,
     /// What the server wrote to stderr, shown if it fails.
-    errors: Arc<Mutex<String>>,
+    stderr: File,
     pub addr: String,
     /// The time from the start of the process until it was ready.
     pub ready_after: Duration,
@@ -72,7 +71,7 @@ impl Server {
         Server::node_as(Command::new(&programs.seedlog), data_dir, &[])
     }
 
-    /// Starts a node that creates its certificates in `data_dir`, see [`with_tls`].
+    /// Starts a node that creates its certificates in `data_dir`, see [`crate::load::with_tls`].
     pub fn node_with_tls(programs: &Programs, data_dir: &Path) -> Result<Server, BenchError> {
         Server::node_as(Command::new(&programs.seedlog), data_dir, &["--tls"])
     }
@@ -168,21 +167,11 @@ impl Server {
     fn spawn(command: &mut Command, program: &str) -> Result<Server, BenchError> {
         let program = program.to_owned();
         end_with_parent(command);
-        let child = command.stderr(Stdio::piped()).spawn();
-        let mut child = child.map_err(|error| BenchError::Start { program: program.clone(), error })?;
-        let mut stderr = child.stderr.take().expect("it was piped");
-        let errors = Arc::new(Mutex::new(String::new()));
-        std::thread::spawn({
-            let errors = errors.clone();
-            move || {
-                let mut bytes = [0; 4096];
-                while let Ok(read @ 1..) = stderr.read(&mut bytes) {
-                    errors.lock().expect("no holder panics").push_str(&String::from_utf8_lossy(&bytes[..read]));
-                }
-            }
-        });
+        let failed = |error| BenchError::Start { program: program.clone(), error };
+        let stderr = tempfile::tempfile().map_err(failed)?;
+        let child = command.stderr(stderr.try_clone().map_err(failed)?).spawn().map_err(failed)?;
         let pids = vec![child.id()];
-        Ok(Server { child, pids, program, errors, addr: String::new(), ready_after: Duration::ZERO })
+        Ok(Server { child, pids, program, stderr, addr: String::new(), ready_after: Duration::ZERO })
     }
 
     pub fn pid(&self) -> u32 {
@@ -213,7 +202,8 @@ impl Server {
     }
 
     fn ended(&self, status: ExitStatus) -> BenchError {
-        let stderr = self.errors.lock().expect("no holder panics").trim_end().to_owned();
+        let stderr = (&self.stderr).rewind().and_then(|()| std::io::read_to_string(&self.stderr));
+        let stderr = stderr.unwrap_or_default().trim_end().to_owned();
         BenchError::Ended { program: self.program.clone(), status: status.to_string(), stderr }
     }
 }
@@ -270,21 +260,15 @@ fn end_with_parent(_: &mut Command) {}
 
 /// Finds a port on the loopback interface that is free, together with the ports at these distances from it.
 pub fn free_ports(distances: &[u16]) -> Result<u16, BenchError> {
-    const TRIED: usize = 100;
-    let mut failed = None;
-    for _ in 0..TRIED {
-        let bound = TcpListener::bind("127.0.0.1:0").and_then(|any| any.local_addr()).and_then(|first| {
-            let ports = distances.iter().map(|distance| first.port().checked_add(*distance));
-            let all = ports.map(|port| TcpListener::bind(("127.0.0.1", port.unwrap_or(0))));
-            all.collect::<Result<Vec<_>, _>>().map(|_| first.port())
-        });
-        match bound {
-            Ok(first) if distances.iter().all(|distance| first.checked_add(*distance).is_some()) => return Ok(first),
-            Ok(_) => {}
-            Err(error) => failed = Some(error),
+    const TRIES: usize = 100;
+    let try_once = || {
+        let first = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        for distance in distances {
+            TcpListener::bind(("127.0.0.1", first.checked_add(*distance).ok_or(std::io::ErrorKind::AddrInUse)?))?;
         }
-    }
-    Err(io("free ports on 127.0.0.1")(failed.unwrap_or_else(|| std::io::ErrorKind::AddrInUse.into())))
+        Ok(first)
+    };
+    (1..TRIES).fold(try_once(), |found, _| found.or_else(|_| try_once())).map_err(io("free ports on 127.0.0.1"))
 }
 
 /// Runs a program to its end, and returns its stdout.
@@ -306,70 +290,4 @@ pub fn finished(client: &mut Command) -> Result<Figures, BenchError> {
         output: String::from_utf8_lossy(&stdout).into_owned(),
         wanted: "what was measured, as JSON",
     })
-}
-
-/// The load that a client generates.
-#[derive(Debug, Clone, Copy)]
-pub struct Load {
-    pub shape: Shape,
-    pub in_flight: u32,
-    pub size: u32,
-    /// The number of records in a request, or in a message of a tail.
-    pub batch: u32,
-    pub seconds: Duration,
-}
-
-const WARM_UP: &str = "0.3";
-
-impl Load {
-    /// A client of this program.
-    pub fn of(&self, programs: &Programs, client: &str, addr: &str) -> Command {
-        let mut command = Command::new(&programs.bench);
-        let shape = self.shape.to_possible_value().expect("no shape is hidden");
-        command.args([client, "--warm-up", WARM_UP, "--shape", shape.get_name(), "--batch", &self.batch.to_string()]);
-        command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
-        command.args(["--seconds", &self.seconds.as_secs_f64().to_string()]);
-        command
-    }
-
-    pub fn seedlog(&self, programs: &Programs, addr: &str) -> Command {
-        let mode = self.shape.mode(self.batch);
-        let mut command = self.seedlog_in_mode(programs, addr, mode);
-        if let "batch" | "consume" = mode {
-            command.args(["--batch", &self.batch.to_string()]);
-        }
-        command
-    }
-
-    /// `mode` is one of `seedlog bench`.
-    pub fn seedlog_in_mode(&self, programs: &Programs, addr: &str, mode: &str) -> Command {
-        let mut command = seedlog_bench(programs);
-        command.args(["--mode", mode, "--duration", &self.seconds.as_secs_f64().to_string(), "--warm-up", WARM_UP]);
-        command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
-        command
-    }
-}
-
-/// Appends `records` records, `batch` per request.
-pub fn fill(programs: &Programs, addr: &str, records: u64, size: u32, batch: u32) -> Result<Figures, BenchError> {
-    let mut command = seedlog_bench(programs);
-    command.args(["--warm-up", "0", "--addr", addr, "--count", &records.to_string(), "--size", &size.to_string()]);
-    match batch {
-        1 => command.args(["--mode", "stream", "--in-flight", "256"]),
-        batch => command.args(["--mode", "batch", "--in-flight", "16", "--batch", &batch.to_string()]),
-    };
-    finished(&mut command)
-}
-
-/// Lets a client use the certificates that a node with TLS created in `data_dir`.
-pub fn with_tls<'a>(client: &'a mut Command, data_dir: &Path) -> &'a mut Command {
-    let file = |name| data_dir.join("certs").join(name);
-    client.env("SEEDLOG_TLS_CA", file("ca.pem"));
-    client.env("SEEDLOG_TLS_CERT", file("root-client.pem")).env("SEEDLOG_TLS_KEY", file("root-client-key.pem"))
-}
-
-pub fn seedlog_bench(programs: &Programs) -> Command {
-    let mut command = Command::new(&programs.seedlog);
-    command.args(["bench", "--output", "json"]);
-    command
 }

@@ -4,7 +4,8 @@
 use crate::args::{Quick, Shape};
 use crate::error::{BenchError, io};
 use crate::files::scratch;
-use crate::process::{Programs, Server, finished, seedlog_bench, succeeded};
+use crate::load::seedlog_bench;
+use crate::process::{Programs, Server, finished, succeeded};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;

@@ -3,8 +3,9 @@
 use crate::aims::{Aim, Wanted, exit_code};
 use crate::args::{Shape, Topics};
 use crate::error::{BenchError, io};
+use crate::load::Load;
 use crate::machine::Machine;
-use crate::process::{Load, Programs, Server};
+use crate::process::{Programs, Server};
 use crate::topics_client::TopicsClient;
 use crate::{files, page, table};
 use std::process::ExitCode;
