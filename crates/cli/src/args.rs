@@ -68,7 +68,7 @@ pub enum Command {
     /// Append the lines of a file or of stdin as records
     Produce(crate::produce::Produce),
     /// Print the values of records, one per line
-    Consume(crate::consume::Consume),
+    Consume(crate::consume::args::Consume),
     /// Say whether the cluster and each node are well
     #[command(after_help = crate::status::HELP)]
     Status(Connection),
@@ -144,7 +144,7 @@ pub enum GroupCommand {
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the nodes of the cluster: which one leads, and how far the others are behind
-    #[command(after_help = crate::servers::HELP)]
+    #[command(after_help = crate::nodes::HELP)]
     Nodes(Connection),
     /// Remove a node from the cluster
     Remove(crate::change::Remove),

@@ -19,7 +19,7 @@ Examples:
 pub struct Remove {
     /// The node's id, or its name if no other node has the same name: see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
-    pub server: String,
+    pub node: String,
 
     #[command(flatten)]
     pub connection: Connection,
@@ -60,7 +60,7 @@ Examples:
 pub struct TransferLeader {
     /// A voter's id, or its name if no other node has the same name [default: the voter with the longest log]
     #[arg(value_name = "ID")]
-    pub server: Option<String>,
+    pub node: Option<String>,
 
     #[command(flatten)]
     pub connection: Connection,
@@ -84,7 +84,7 @@ pub async fn raise_level(connection: Connection, format: Output) -> Exit {
 pub async fn remove(args: Remove, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
-    let id = resolve(&args.server, &servers)?;
+    let id = resolve(&args.node, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
 }
@@ -105,7 +105,7 @@ pub async fn replace(args: Replace, format: Output) -> Exit {
 pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
-    let to = args.server.as_deref().map(|given| resolve(given, &servers)).transpose()?;
+    let to = args.node.as_deref().map(|given| resolve(given, &servers)).transpose()?;
     let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::call(&addr, error))?;
     match leader {
         Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
@@ -136,7 +136,7 @@ fn resolve(given: &str, servers: &[Server]) -> Result<String, Failure> {
         servers.iter().filter(|server| is_meant(given, server)).map(|server| server.id.as_str()).collect();
     match &named[..] {
         [id] => Ok((*id).to_owned()),
-        // The leader may know a node that the asked server does not know yet.
+        // The leader may know a node that the asked node does not know yet.
         [] if given.len() == 16 && given.bytes().all(|byte| byte.is_ascii_hexdigit()) => Ok(given.to_owned()),
         [] => {
             let known: Vec<String> = servers.iter().map(|server| as_text(&server.id, servers)).collect();

@@ -22,6 +22,7 @@ mod logs;
 mod mirror;
 mod moment;
 mod node;
+mod nodes;
 mod output;
 mod own_trace;
 mod ping;
@@ -30,7 +31,6 @@ mod progress;
 mod recover;
 mod runtime;
 mod scrub;
-mod servers;
 mod shell;
 mod signals;
 mod size;
@@ -90,7 +90,7 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Consume(args) => runtime::run(consume::run(args, format)),
         Command::Status(args) => runtime::run(status::run(args, format)),
         Command::Node(NodeCommand::Ping(args)) => runtime::run(ping::run(args, format)),
-        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(servers::run(args, format)),
+        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(nodes::run(args, format)),
         Command::Doctor(args) => runtime::run(doctor::run(args, given, format)),
         Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug_bundle::run(args, format)),
         Command::Node(NodeCommand::LogLevel(args)) => runtime::run(log_level::run(args, format)),

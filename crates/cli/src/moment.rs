@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_date_or_seconds_or_told_from_now() {
+    fn a_moment_is_a_date_or_seconds_or_relative_to_now() {
         let cases = [
             ("1970-01-01T00:00:01Z", 1000),
             ("1970-01-01T02:00:00.5+02:00", 500),

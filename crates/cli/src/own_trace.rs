@@ -39,10 +39,10 @@ impl OwnTrace {
             (Some(endpoint), _) => endpoint.clone(),
             (None, unset) if unset.is_empty() => return None,
             // The variable may be meant for programs with other protocols.
-            (None, given) => given
-                .parse()
-                .inspect_err(|error| tracing::warn!("this command has no trace: {ENDPOINT}: {error}"))
-                .ok()?,
+            (None, given) => {
+                let warn = |error: &_| tracing::warn!("this command has no trace: {ENDPOINT}: {error}");
+                given.parse::<Endpoint>().inspect_err(warn).ok()?
+            }
         };
         let (tracer, spans) = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::MAX });
         let parent = Context::parse(&variable("TRACEPARENT"), &variable("TRACESTATE"));

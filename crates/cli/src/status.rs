@@ -4,7 +4,7 @@ use crate::connect::{self, Connection, is_own, own_of};
 use crate::failure::{self, Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
-use crate::table::table;
+use crate::table::{or_dash, table};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
@@ -259,10 +259,6 @@ impl Member {
             _ => answered,
         }
     }
-}
-
-pub fn or_dash(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 fn liveness(gossip: &Gossip) -> &'static str {

@@ -32,8 +32,8 @@ mod tests {
     fn a_variable_close_to_a_setting_is_reported_and_unrelated_ones_are_not() {
         let given =
             ["SEEDLOG_DATADIR", "SEEDLOG_RPC_PROT", "SEEDLOG_DATA_DIR", "SEEDLOG_SERVICE_HOST", "SEEDLOG_PORT", "PATH"];
-        let said = misspelt(given.into_iter().map(String::from));
+        let found = misspelt(given.into_iter().map(String::from));
         let wanted = [("SEEDLOG_DATADIR", "SEEDLOG_DATA_DIR"), ("SEEDLOG_RPC_PROT", "SEEDLOG_RPC_PORT")];
-        assert_eq!(said, wanted.map(|(name, meant)| (name.to_owned(), meant.to_owned())));
+        assert_eq!(found, wanted.map(|(name, meant)| (name.to_owned(), meant.to_owned())));
     }
 }

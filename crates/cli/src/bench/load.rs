@@ -10,10 +10,10 @@ use seedlog_runtime::{clock, spawn};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
-/// Some modes measure one server, and some the client of the whole cluster.
+/// Some modes measure one node, and some the client of the whole cluster.
 #[derive(Clone)]
 pub struct Clients {
-    pub server: Client,
+    pub node: Client,
     pub cluster: Cluster,
     /// The partitions of the clients' topic. A consume needs at least one record in one of them.
     pub partitions: Arc<[Partition]>,
@@ -21,7 +21,7 @@ pub struct Clients {
 
 /// Makes calls until the budget is used up, and returns when all are answered. Ends at the first failure.
 pub async fn load(clients: &Clients, shape: Shape, budget: &Arc<Budget>) -> Result<Recorder, Error> {
-    let Clients { server: client, cluster, partitions } = clients;
+    let Clients { node: client, cluster, partitions } = clients;
     let record = Record { value: value(shape.size_bytes), ..Record::default() };
     match shape.mode {
         Mode::Callers | Mode::Unary => {
@@ -66,7 +66,7 @@ async fn caller(clients: Clients, mode: Mode, record: Record, budget: Arc<Budget
     while budget.next().await {
         let made = clock::now();
         match mode {
-            Mode::Unary => _ = clients.server.produce(vec![record.clone()]).await?,
+            Mode::Unary => _ = clients.node.produce(vec![record.clone()]).await?,
             _ => _ = clients.cluster.produce(record.clone()).await?,
         }
         recorder.call(made.elapsed(), 1, record.value.len() as u64);

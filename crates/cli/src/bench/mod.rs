@@ -92,9 +92,9 @@ async fn measure(
         continue_on_error: false,
         tail_records_max: shape.batch_records,
     };
-    let server = Client::connect_with(&addr, options)?.topic(&args.topic);
+    let node = Client::connect_with(&addr, options)?.topic(&args.topic);
     let topic = seedlog_runtime::select! {
-        topic = open_topic(&server, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
+        topic = open_topic(&node, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
         () = signals.next() => return Err(nothing_measured()),
     };
     if let Some(wanted) = args.partitions.filter(|wanted| *wanted as usize != topic.partitions.len()) {
@@ -104,7 +104,7 @@ async fn measure(
         )));
     }
     let clients = Clients {
-        server: server.topic_id(topic.id),
+        node: node.topic_id(topic.id),
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
@@ -173,7 +173,7 @@ impl Driver {
             seedlog_runtime::select! {
                 done = &mut loading => break done,
                 () = self.signals.next() => {
-                    // The second signal, or no server that answers: do not wait for the answers.
+                    // The second signal, or no node that answers: do not wait for the answers.
                     if std::mem::replace(&mut interrupted, true) || budget.records_done() == 0 {
                         return Err(nothing_measured());
                     }
@@ -207,7 +207,7 @@ impl Driver {
         if filled.interrupted {
             return Err(nothing_measured());
         }
-        let topic = self.clients.server.info().await.map_err(|error| self.failure(error))?;
+        let topic = self.clients.node.info().await.map_err(|error| self.failure(error))?;
         self.clients.partitions = topic.partitions.into();
         Ok(())
     }

@@ -1,12 +1,14 @@
 //! `seedlog consume --group`: a record counts as processed when stdout has taken it.
 
+use super::args::Consume;
 use super::show::Shape;
-use super::{Consume, StartAt, Stop};
+use super::start::StartAt;
+use super::stop::Stop;
 use crate::failure::Failure;
 use crate::moment::Age;
 use crate::output::{self, Reader};
 use crate::signals::Signals;
-use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, Strategy, TailError};
+use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, TailError};
 use seedlog_runtime::{blocking, clock, select};
 use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
@@ -19,10 +21,6 @@ const WRITE_TAKES_MAX: Duration = Duration::from_millis(100);
 const JOIN_TAKES_MAX: Duration = Duration::from_secs(5);
 /// After a signal, a write may take this long. Its records then count as not written.
 const LAST_WRITE_MAX: Duration = Duration::from_secs(1);
-
-pub fn strategy(given: &str) -> Result<Strategy, String> {
-    Strategy::named(given).ok_or_else(|| format!("expected {}", Strategy::ALL.map(Strategy::name).join(", ")))
-}
 
 pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape: &Shape) -> Result<(), Failure> {
     let addr = &args.cluster.servers.shown();

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_is_a_word_or_an_offset_or_told_from_the_end() {
+    fn a_start_is_a_word_or_an_offset_or_counted_from_the_end() {
         assert_eq!("earliest".parse(), Ok(StartAt::Earliest));
         assert_eq!("latest".parse(), Ok(StartAt::Latest));
         assert_eq!(["beginning", "end"].map(str::parse), [Ok(StartAt::Earliest), Ok(StartAt::Latest)]);

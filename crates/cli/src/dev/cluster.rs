@@ -1,10 +1,9 @@
 //! `seedlog dev --nodes 3`: a cluster on loopback. Each node is a process, so that the user can kill one.
 
 use super::child::{Child, Event, ending};
-use super::curl_lines;
 use super::dir::Dir;
 use super::place::Place;
-use super::secured::Secured;
+use super::secured::{Secured, curl_lines};
 use crate::connect::{self, ADDR};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
@@ -26,7 +25,7 @@ const READY_MAX: Duration = Duration::from_secs(60);
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// How often the first node is asked whether all are voters.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How often the command looks whether another node leads.
+/// How often the command checks whether another node leads.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The running nodes.

@@ -19,12 +19,12 @@ use crate::signals::Signals;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use dir::Dir;
-use secured::Secured;
+use secured::{Secured, curl_lines};
 use seedlog_agent::{Agent, Config};
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -137,21 +137,6 @@ fn print_ready(agent: &Agent, dir: &Dir, secured: Option<&Secured>, format: Outp
         eprint!("{}", suggestions(agent, dir, secured));
     }
     Ok(())
-}
-
-/// Commands that append a record at one node and read it at another. A node's addresses are those of gRPC and HTTP.
-fn curl_lines(append: (SocketAddr, SocketAddr), read: (SocketAddr, SocketAddr), secured: Option<&Secured>) -> String {
-    let curl = |(rpc, http): (SocketAddr, SocketAddr)| match secured {
-        Some(_) => format!("{} https://{rpc}", Secured::CURL),
-        None => http.to_string(),
-    };
-    let exports = secured.map_or_else(String::new, |secured| format!("  {}\n", secured.exports()));
-    format!(
-        "{exports}  curl -X POST {} -d '{{\"record\":{{\"value\":\"TGV0J3MgR28gIzEK\"}}}}'\n  \
-         curl -X GET {} -d '{{\"offset\":0}}'\n",
-        curl(append),
-        curl(read)
-    )
 }
 
 /// Refuses a directory that was made for another number of nodes. A single node does not find the data of a cluster,

@@ -2,6 +2,7 @@
 
 use crate::certs;
 use crate::failure::Failure;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The CA, and the certificate and the key of a client that may do everything.
@@ -29,11 +30,27 @@ impl Secured {
     }
 
     /// Lines to copy into a shell: all client commands then use TLS.
-    pub fn exports(&self) -> String {
+    fn exports(&self) -> String {
         let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name).display().to_string());
         format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
     }
+}
 
-    /// The flags of curl, after these lines.
-    pub const CURL: &str = "--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY";
+/// Commands that append a record at one node and read it at another. A node's addresses are those of gRPC and HTTP.
+pub fn curl_lines(
+    append: (SocketAddr, SocketAddr),
+    read: (SocketAddr, SocketAddr),
+    secured: Option<&Secured>,
+) -> String {
+    let curl = |(rpc, http): (SocketAddr, SocketAddr)| match secured {
+        Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
+        None => http.to_string(),
+    };
+    let exports = secured.map_or_else(String::new, |secured| format!("  {}\n", secured.exports()));
+    format!(
+        "{exports}  curl -X POST {} -d '{{\"record\":{{\"value\":\"TGV0J3MgR28gIzEK\"}}}}'\n  \
+         curl -X GET {} -d '{{\"offset\":0}}'\n",
+        curl(append),
+        curl(read)
+    )
 }

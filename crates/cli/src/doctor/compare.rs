@@ -3,7 +3,7 @@
 use super::found::{Answer, Located};
 use crate::status::Member;
 use seedlog_agent::finding;
-use seedlog_client::{Certainty, Finding, Liveness, Role};
+use seedlog_client::{Certainty, Finding, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -47,8 +47,7 @@ fn settings(answers: &[Answer]) -> Vec<Finding> {
     let differing = |name: &&str| {
         let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for answer in answers {
-            let setting = answer.diagnosis.settings.iter().find(|setting| setting.name == **name);
-            if let Some(setting) = setting {
+            if let Some(setting) = answer.diagnosis.settings.iter().find(|setting| setting.name == **name) {
                 nodes.entry(&setting.value).or_default().push(&answer.node);
             }
         }
@@ -82,7 +81,7 @@ fn voters(members: &[Member]) -> Option<Finding> {
 fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
     let own = members.iter().find(|member| member.is_member()).map(|member| &member.listed.cluster_id)?;
     let Member { listed, .. } = member;
-    let is_alive = listed.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive);
+    let is_alive = member.is_alive();
     let is_foreign = !member.is_member() && is_alive && !listed.cluster_id.is_empty() && listed.cluster_id != *own;
     let finding = finding(
         "OTHER_CLUSTER",

@@ -5,11 +5,11 @@ use crate::connect::{self, Connection, Found};
 use crate::consume::StartAt;
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
-use crate::table::table;
+use crate::table::{or_dash, table};
 use crate::topic::confirm;
 use clap::Args;
 use seedlog_client::{
-    ApiError, Client, CommitOffsetsRequest, Fetch, GroupPartition, PartitionOffset, Start, TopicOffsets,
+    ApiError, Client, CommitOffsetsRequest, Error, Fetch, GroupPartition, PartitionOffset, Start, TopicOffsets,
 };
 use seedlog_runtime::clock;
 use serde_json::json;
@@ -87,8 +87,8 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
             args.name
         )));
     }
-    let (mut request, mut moves) =
-        (CommitOffsetsRequest { group: args.name.clone(), ..Default::default() }, Vec::new());
+    let mut request = CommitOffsetsRequest { group: args.name.clone(), ..Default::default() };
+    let (mut json, mut rows) = (Vec::new(), Vec::new());
     let now_ms = clock::wall_ms();
     for name in names {
         let topic = client.topic(&name).committed(&args.name).await.map_err(failed)?;
@@ -105,26 +105,16 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
                 return Err(Failure::usage(format!("nothing was changed: {what}")));
             }
             partitions.push(PartitionOffset { partition, offset, metadata: String::new() });
-            moves.push((name.clone(), partition, old.offset, offset));
+            json.push(json!({ "topic": name, "partition": partition, "old_offset": old.offset, "offset": offset }));
+            rows.push([name.clone(), partition.to_string(), or_dash(old.offset), offset.to_string()]);
         }
         request.topics.push(TopicOffsets { topic: name, topic_id: Some(topic.id), partitions });
     }
     client.commit_offsets(request).await.map_err(failed)?;
-    let (json, rows): (Vec<_>, Vec<_>) = (moves.into_iter())
-        .map(|(topic, partition, old, offset)| {
-            let json = json!({ "topic": topic, "partition": partition, "old_offset": old, "offset": offset });
-            (json, [topic, partition.to_string(), old.map_or("-".to_owned(), |it| it.to_string()), offset.to_string()])
-        })
-        .unzip();
     output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], rows))
 }
 
-async fn offset_of(
-    to: StartAt,
-    of: &GroupPartition,
-    topic: &Client,
-    now_ms: u64,
-) -> Result<u64, seedlog_client::Error> {
+async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64) -> Result<u64, Error> {
     Ok(match to {
         StartAt::Earliest => of.first_offset,
         StartAt::Latest => of.next_offset,

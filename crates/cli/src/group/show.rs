@@ -3,7 +3,7 @@
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
-use crate::table::table;
+use crate::table::{or_dash, table};
 use clap::Args;
 use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::{Value, json};
@@ -63,16 +63,15 @@ fn as_text(group: &Group) -> String {
             let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
             [shown(&member.id), shown(&member.host), shown(&member.instance_id), count.to_string()]
         };
-        text +=
-            &format!("\n{}", table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row)));
+        let rows = table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row));
+        text += &format!("\n{rows}");
     }
-    let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
         let (partition, end) = (it.partition.to_string(), it.next_offset.to_string());
-        [topic.name.clone(), partition, number(it.offset), end, number(it.lag), shown(&it.member_id)]
+        [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), shown(&it.member_id)]
     };
-    text +=
-        &format!("\n{}", table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row)));
+    let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row));
+    text += &format!("\n{rows}");
     if partitions(group).any(|(_, it)| it.offset.is_none() && it.first_offset < it.next_offset) {
         text += "\nThe lag leaves out the partitions without a committed offset.\n";
     }

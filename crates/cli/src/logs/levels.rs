@@ -54,15 +54,15 @@ impl Logs {
                 after.len()
             ));
         }
-        let say = || tracing::info!(%before, %after, "the levels of the log have changed");
+        let log_change = || tracing::info!(%before, %after, "the levels of the log have changed");
         // Either filter may hide the line.
         let is_visible = tracing::enabled!(Level::INFO);
         if is_visible {
-            say();
+            log_change();
         }
         self.filter.reload(filter).map_err(|error| failed(&error))?;
         if !is_visible {
-            say();
+            log_change();
         }
         Ok(after)
     }
@@ -111,8 +111,8 @@ mod tests {
             ("[call{x=1}]=debug", "is no level"),
             ("seedlog_raft=debug,info", "is no level"),
         ] {
-            let said = directive(wrong).map(|directive| directive.to_string()).unwrap_err();
-            assert!(said.contains(why) && said.contains("an example: seedlog_raft=debug"), "{said}");
+            let message = directive(wrong).map(|directive| directive.to_string()).unwrap_err();
+            assert!(message.contains(why) && message.contains("an example: seedlog_raft=debug"), "{message}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What became of the records of a `seedlog produce`: counted, and told to the user.
+//! What became of the records of a `seedlog produce`: counted, and reported to the user.
 
 use super::lines::TooLong;
 use crate::failure::{FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
@@ -153,7 +153,7 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
     let is_forgotten = matches!(why, Why::Answer(Error::Server(ApiError::ProducerForgotten { .. })));
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
-        // The server names the record's place in the batch, but the user knows lines.
+        // The node names the record's place in the batch, but the user knows lines.
         Why::Answer(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has {bytes} bytes, the limit is {max}; {}", go_on(line, *resumes))

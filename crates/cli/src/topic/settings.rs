@@ -157,13 +157,10 @@ pub async fn set(args: Set, format: Output) -> Exit {
         confirm(&what)?;
     }
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::call(&addr, error))?;
+    let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();
     let lines = [
         change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
-        change
-            .bytes_max
-            .or(change.age_ms_max)
-            .or(change.cleanup_policy.map(|_| 0))
-            .map(|_| format!("retention: {}\n", show::retention_text(&topic))),
+        has_retention.then(|| format!("retention: {}\n", show::retention_text(&topic))),
         change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
     ];
     output::change(format, &show::as_json(&topic), &lines.into_iter().flatten().collect::<String>())

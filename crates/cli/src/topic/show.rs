@@ -60,13 +60,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         "relocated_bytes": relocated_bytes,
     });
     let [live, dead, relocated] = [live_bytes, dead_bytes, relocated_bytes].map(DecimalBytes);
-    output::result(
-        format,
-        &json,
-        &format!(
-            "{rows}\nThe log of {addr} takes {on_disk}: {live} live, {dead} dead. Relocated so far: {relocated}.\n"
-        ),
-    )
+    let log = format!("The log of {addr} takes {on_disk}: {live} live, {dead} dead. Relocated so far: {relocated}.");
+    output::result(format, &json, &format!("{rows}\n{log}\n"))
 }
 
 pub async fn describe(args: Describe, format: Output) -> Exit {

@@ -11,16 +11,12 @@ pub struct Call {
 
 #[derive(Debug, Default)]
 pub struct Calls {
-    by_id: BTreeMap<String, Call>,
+    pub by_id: BTreeMap<String, Call>,
 }
 
 impl Calls {
     pub fn add(&mut self, span: SpanLine) {
         self.by_id.entry(span.trace_id.clone()).or_default().spans.push(span);
-    }
-
-    pub fn len(&self) -> usize {
-        self.by_id.len()
     }
 
     /// The calls whose id begins with `id`.

@@ -42,7 +42,7 @@ pub fn run(args: Trace, format: Output) -> Exit {
     for file in args.files {
         read(&file, &mut calls)?;
     }
-    let all = calls.len();
+    let all = calls.by_id.len();
     let chosen = match &args.id {
         Some(id) => calls.with_id(&id.to_lowercase()),
         None => calls.slowest(args.count),

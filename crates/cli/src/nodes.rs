@@ -3,8 +3,8 @@
 use crate::connect::Connection;
 use crate::failure::Exit;
 use crate::output::{self, Output};
-use crate::status::{self, Member, or_dash};
-use crate::table::table;
+use crate::status::{self, Member};
+use crate::table::{or_dash, table};
 use serde_json::{Value, json};
 
 pub const HELP: &str = "\
