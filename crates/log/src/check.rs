@@ -9,10 +9,10 @@ use crate::segment::scan::{Scan, read_store, scan};
 use crate::segments::SegmentInfo;
 use crate::state::checkpoint::Checkpoint;
 use bytes::Bytes;
+use derive_more::Display;
 use seedlog_runtime::disk::Disk;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// The small files and store headers of a log.
@@ -275,15 +275,10 @@ impl CheckedLog {
 }
 
 /// The last batch, if a crash or a power loss interrupted its write. A start cuts it off.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
+#[display("torn tail cut at byte {position} of {}: {what}", file.display())]
 pub struct Torn {
     pub file: PathBuf,
     pub position: u64,
     pub what: &'static str,
-}
-
-impl fmt::Display for Torn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "torn tail cut at byte {} of {}: {}", self.position, self.file.display(), self.what)
-    }
 }

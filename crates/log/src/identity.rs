@@ -1,8 +1,9 @@
 //! The identity of a node. Each file that contains promises to the cluster names the node that made them.
 
-use std::fmt;
+use derive_more::Display;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Display)]
+#[display("node {node_id:016x} of cluster {cluster_id:032x}")]
 pub struct Identity {
     pub cluster_id: u128,
     /// Random, and never reused: a node whose data directory was deleted comes back with a new id.
@@ -23,11 +24,5 @@ impl Identity {
         let (cluster, node) = bytes.split_first_chunk::<16>()?;
         let node_id = u64::from_le_bytes(node.try_into().ok()?);
         Some(Identity { cluster_id: u128::from_le_bytes(*cluster), node_id })
-    }
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {:016x} of cluster {:032x}", self.node_id, self.cluster_id)
     }
 }

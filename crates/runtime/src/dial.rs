@@ -2,17 +2,13 @@
 //! gossip knows, so that a cluster can elect a leader while its name service fails.
 
 use crate::{clock, member_ips};
-use futures_util::future::BoxFuture;
-use hyper_util::rt::TokioIo;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tonic::codegen::http::Uri;
-use tower_service::Service;
 
 /// How long a node waits for the address of another node. A call between nodes has about a second.
 const LOOKUP_MAX: Duration = Duration::from_millis(100);
@@ -47,21 +43,4 @@ async fn look_up_briefly(address: &str) -> Option<Vec<SocketAddr>> {
         found.ok()
     });
     clock::timeout(LOOKUP_MAX, lookup).await.ok()?.ok()?
-}
-
-/// Opens the connections of a gRPC channel without TLS.
-pub struct PlainConnector;
-
-impl Service<Uri> for PlainConnector {
-    type Response = TokioIo<TcpStream>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        Box::pin(async move { dial(&uri).await.map(TokioIo::new) })
-    }
 }

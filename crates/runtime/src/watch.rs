@@ -111,6 +111,12 @@ impl<T> Sender<T> {
     }
 }
 
+impl<T: Default> Default for Sender<T> {
+    fn default() -> Self {
+        channel(T::default()).0
+    }
+}
+
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
         self.shared.senders.fetch_add(1, Ordering::Relaxed);
@@ -144,10 +150,6 @@ impl<T> Receiver<T> {
         let slot = self.shared.read();
         self.seen = slot.version;
         Ref { slot }
-    }
-
-    pub fn has_changed(&self) -> bool {
-        self.shared.read().version != self.seen
     }
 
     /// Returns when there is a new value, and marks it as seen. Can be cancelled and called again.
@@ -206,20 +208,20 @@ impl<T: fmt::Debug> fmt::Debug for Receiver<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
     use futures_util::task::noop_waker_ref;
     use std::future::Future;
     use std::pin::pin;
     use std::sync::Mutex;
     use std::task::{Context, Poll, Wake, Waker};
 
-    #[tokio::test]
-    async fn a_change_made_before_the_wait_is_seen() {
+    #[test]
+    fn a_change_made_before_the_wait_is_seen() {
         let (sender, mut receiver) = channel(0);
         sender.send(1);
-        assert!(receiver.has_changed());
-        assert_eq!(receiver.changed().await, Ok(()));
+        assert_eq!(receiver.changed().now_or_never(), Some(Ok(())));
         assert_eq!(*receiver.borrow(), 1);
-        assert!(!receiver.has_changed());
+        assert_eq!(receiver.changed().now_or_never(), None);
     }
 
     #[tokio::test]

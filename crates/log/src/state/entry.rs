@@ -1,23 +1,19 @@
 //! An entry of the Raft log.
 
 use crate::state::checked::CheckedBytes;
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of the payload of a relocation.
 pub(crate) const RELOCATE: u8 = 10;
 
 /// Raft's log id. Two entries with the same id are equal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
+#[display("{term}.{index}")]
 pub struct EntryId {
     pub term: u64,
     /// The first entry has index 0. It is a membership entry of openraft.
     pub index: u64,
-}
-
-impl std::fmt::Display for EntryId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}.{}", self.term, self.index)
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

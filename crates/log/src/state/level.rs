@@ -10,10 +10,10 @@
 //! - a flag of a batch: [`Conditions::level`](crate::Conditions::level)
 //! - a field of the checkpoint: write it only if the state has the new level
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(transparent)]
 pub struct FeatureLevel(pub u32);
 
@@ -28,11 +28,5 @@ impl FeatureLevel {
 impl Default for FeatureLevel {
     fn default() -> FeatureLevel {
         FeatureLevel::FIRST
-    }
-}
-
-impl fmt::Display for FeatureLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -1,28 +1,17 @@
 //! Adds the operation and the path to an I/O error. The text keeps the errno. The kind stays the same, except that an
 //! exceeded quota is a full disk.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The error of a [`super::Disk`]: `sync /data/groups/0/7.store: .. (os error 5)`.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{operation} {}: {cause}", path.display())]
 pub struct DiskError {
     pub operation: &'static str,
     pub path: PathBuf,
+    #[source]
     pub cause: io::Error,
-}
-
-impl fmt::Display for DiskError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} {}: {}", self.operation, self.path.display(), self.cause)
-    }
-}
-
-impl std::error::Error for DiskError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.cause)
-    }
 }
 
 pub(super) fn named(operation: &'static str, path: &Path, cause: io::Error) -> io::Error {

@@ -4,22 +4,10 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha12Rng;
 
 /// One part of a stream's name.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, derive_more::From)]
 pub enum Key<'a> {
     Text(&'a str),
     Number(u64),
-}
-
-impl<'a> From<&'a str> for Key<'a> {
-    fn from(text: &'a str) -> Self {
-        Key::Text(text)
-    }
-}
-
-impl From<u64> for Key<'_> {
-    fn from(number: u64) -> Self {
-        Key::Number(number)
-    }
 }
 
 /// The stream with the name `keys` under `seed`, which is the same on every machine and in every build. Different names

@@ -6,6 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
+#[cfg(not(madsim))]
+use {hyper_util::rt::TokioIo, tower::service_fn};
 
 /// How long it may take to connect, and how long a connection may be silent before it is closed.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
@@ -51,11 +53,16 @@ impl Dialer {
         #[cfg(not(madsim))]
         if let Some(tls) = self.tls.clone() {
             let named = named.uri().clone();
-            return Ok(endpoint.connect_with_connector_lazy(crate::tls::Connector { tls, named }));
+            return Ok(endpoint.connect_with_connector_lazy(service_fn(move |uri| {
+                let (tls, named) = (tls.clone(), named.clone());
+                async move { crate::tls::connect(&tls, &uri, &named).await.map(TokioIo::new) }
+            })));
         }
         drop(named);
         #[cfg(not(madsim))]
-        let channel = endpoint.connect_with_connector_lazy(crate::dial::PlainConnector);
+        let channel = endpoint.connect_with_connector_lazy(service_fn(|uri| async move {
+            crate::dial::dial(&uri).await.map(TokioIo::new)
+        }));
         #[cfg(madsim)]
         let channel = endpoint.connect_lazy();
         Ok(channel)
@@ -70,11 +77,10 @@ impl Dialer {
         let connected = stream::connect(address);
         #[cfg(not(madsim))]
         let connected = async {
-            use tower_service::Service as _;
             let uri = |address| endpoint(address).map(|it| it.uri().clone()).map_err(io::Error::other);
             let (to, named) = (uri(address)?, uri(self.name.as_deref().unwrap_or(address))?);
-            Ok(match self.tls.clone() {
-                Some(tls) => stream::split(crate::tls::Connector { tls, named }.call(to).await?.into_inner()),
+            Ok(match &self.tls {
+                Some(tls) => stream::split(crate::tls::connect(tls, &to, &named).await?),
                 None => stream::split(crate::dial::dial(&to).await?),
             })
         };

@@ -155,7 +155,7 @@ mod tests {
     async fn pair() -> (Gathering, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
-        let near = Socket::Plain(near.unwrap());
+        let near = Socket::Left(near.unwrap());
         (Gathering::new(near, OpenConnection::new(), Caller::default()), far.unwrap().0)
     }
 

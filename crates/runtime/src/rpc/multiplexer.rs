@@ -3,7 +3,7 @@
 
 use super::caller::Caller;
 use super::gathering::Gathering;
-use super::socket::Socket;
+use super::socket::{Socket, peek, server_name, tcp};
 use super::{Kafka, stream};
 use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept, warn};
 use crate::clock;
@@ -63,14 +63,14 @@ impl Source {
         let (socket, connection, identity) = match self {
             Source::Plain(listener) => {
                 let (socket, connection) = accept(listener).await;
-                (Socket::Plain(socket), connection, None)
+                (Socket::Left(socket), connection, None)
             }
             Source::Tls(handshakes) => {
                 let accepted = handshakes.next().await;
-                (Socket::Tls(Box::new(accepted.stream)), accepted.connection, Some(Arc::new(accepted.identity)))
+                (Socket::Right(Box::new(accepted.stream)), accepted.connection, Some(Arc::new(accepted.identity)))
             }
         };
-        let (address, host) = (socket.tcp().peer_addr().ok(), socket.server_name().map(Arc::from));
+        let (address, host) = (tcp(&socket).peer_addr().ok(), server_name(&socket).map(Arc::from));
         let caller = Caller { address, identity, host, account: connection.account().clone() };
         Accepted { socket, connection, caller }
     }
@@ -80,7 +80,7 @@ impl Accepted {
     async fn with_first_byte(mut self) -> Option<(u8, Accepted)> {
         let first = crate::select! {
             () = self.caller.account.closed() => return None,
-            first = clock::timeout(FIRST_REQUEST_DEADLINE, self.socket.peek()) => first,
+            first = clock::timeout(FIRST_REQUEST_DEADLINE, peek(&mut self.socket)) => first,
         };
         Some((first.inspect_err(|_| self.connection.was_silent()).ok()??, self))
     }
@@ -92,7 +92,7 @@ impl Accepted {
         {
             let every = std::time::Duration::from_secs(20);
             let probes = socket2::TcpKeepalive::new().with_time(every).with_interval(every);
-            let _ = socket2::SockRef::from(socket.tcp()).set_tcp_keepalive(&probes);
+            let _ = socket2::SockRef::from(tcp(&socket)).set_tcp_keepalive(&probes);
         }
         let from = caller.address.map_or_else(|| "a client".to_owned(), |address| address.to_string());
         let (reader, writer) = stream::split(socket);

@@ -4,11 +4,10 @@ use super::expiry;
 use super::explain::{own_fault, to_client};
 use super::files::{self, BadTlsFile, Contents, TlsFiles, provider};
 use crate::clock;
-use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
 use std::fmt;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -20,7 +19,6 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::codegen::http::Uri;
-use tower_service::Service;
 
 /// How long a new connection waits for the server's verdict on the client's certificate.
 const VERDICT_MAX: Duration = Duration::from_millis(500);
@@ -153,30 +151,8 @@ impl ClientFiles {
     }
 }
 
-/// Opens connections for a gRPC channel.
-#[derive(Clone)]
-pub struct Connector {
-    pub tls: Arc<ClientTls>,
-    /// The host for which the server must have a certificate. The connection may go to an address of this host.
-    pub named: Uri,
-}
-
-impl Service<Uri> for Connector {
-    type Response = TokioIo<Explained>;
-    type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        let Connector { tls, named } = self.clone();
-        Box::pin(async move { connect(&tls, &uri, &named).await.map(TokioIo::new) })
-    }
-}
-
-async fn connect(tls: &ClientTls, uri: &Uri, named: &Uri) -> io::Result<Explained> {
+/// `named` is the host for which the server must have a certificate. `uri` may be an address of this host.
+pub async fn connect(tls: &ClientTls, uri: &Uri, named: &Uri) -> io::Result<Explained> {
     let host = &named.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
     let socket = crate::dial::dial(uri).await?;

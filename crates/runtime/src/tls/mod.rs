@@ -13,7 +13,7 @@ mod plaintext;
 mod refusal;
 mod server;
 
-pub(crate) use client::Connector;
+pub(crate) use client::connect;
 pub use client::{Accepts, ClientFiles, ClientTls};
 pub use expiry::{CertificateState, certificate_state};
 pub use files::{BadTlsFile, TlsFiles, set_default_provider};
