@@ -19,21 +19,11 @@ pub struct Config {
     /// How often a node probes another one. All other times follow from it, so all nodes must use the same. A death is
     /// noticed after 5 to 10 intervals.
     pub probe_interval: Duration,
-    /// How long a node that is gone stays listed, and how many of them are listed at most.
-    pub remember: Duration,
-    pub remembered_max: usize,
 }
 
 impl Config {
     pub fn new(me: Member) -> Config {
-        Config {
-            me,
-            join: Vec::new(),
-            keys: watch::channel(Keys::default()).1,
-            probe_interval: tuning::PROBE_INTERVAL,
-            remember: Duration::from_secs(7 * 24 * 3600),
-            remembered_max: 1024,
-        }
+        Config { me, join: Vec::new(), keys: watch::channel(Keys::default()).1, probe_interval: tuning::PROBE_INTERVAL }
     }
 
     pub(crate) fn check(&self) -> Result<(), StartError> {

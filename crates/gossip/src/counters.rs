@@ -1,6 +1,6 @@
 //! Counters for diagnosis.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 /// What gossip has counted since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -25,54 +25,12 @@ pub struct Counters {
     pub suspects: u64,
 }
 
+/// The counters that the task writes and the handles read.
 #[derive(Debug, Default)]
-pub struct Counting {
-    pub sent: Count,
-    pub received: Count,
-    pub foreign: Count,
-    pub replayed: Count,
-    pub garbage: Count,
-    pub send_failed: Count,
-    pub renewed: Count,
-    pub stalled: Count,
-    pub suspicions: Count,
-    pub suspects: Count,
-}
+pub struct SharedCounters(Mutex<Counters>);
 
-#[derive(Debug, Default)]
-pub struct Count(AtomicU64);
-
-impl Count {
-    pub fn up(&self) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub fn add(&self, count: usize) {
-        self.0.fetch_add(count as u64, Ordering::Relaxed);
-    }
-
-    pub fn set(&self, count: usize) {
-        self.0.store(count as u64, Ordering::Relaxed);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-impl Counting {
-    pub fn read(&self) -> Counters {
-        Counters {
-            sent: self.sent.get(),
-            received: self.received.get(),
-            foreign: self.foreign.get(),
-            replayed: self.replayed.get(),
-            garbage: self.garbage.get(),
-            send_failed: self.send_failed.get(),
-            renewed: self.renewed.get(),
-            stalled: self.stalled.get(),
-            suspicions: self.suspicions.get(),
-            suspects: self.suspects.get(),
-        }
+impl SharedCounters {
+    pub fn lock(&self) -> MutexGuard<'_, Counters> {
+        self.0.lock().expect("no holder panics")
     }
 }

@@ -1,9 +1,9 @@
 //! [`Gossip`]: the handle with which the rest of a node uses gossip.
 
 use crate::config::{Config, StartError};
-use crate::counters::{Counters, Counting};
+use crate::counters::{Counters, SharedCounters};
 use crate::identity::Identity;
-use crate::member::{BadMember, Member};
+use crate::member::Member;
 use crate::members::Members;
 use crate::task::{Command, Task};
 use seedlog_runtime::udp::Socket;
@@ -16,21 +16,19 @@ use tokio::sync::mpsc;
 pub struct Gossip {
     commands: mpsc::UnboundedSender<Command>,
     members: watch::Receiver<Arc<Members>>,
-    me: Member,
-    counting: Arc<Counting>,
+    counters: Arc<SharedCounters>,
 }
 
 impl Gossip {
     /// Starts to answer other nodes and to ask the addresses to join. No other node needs to be alive.
     pub fn start(socket: Socket, config: Config) -> Result<Gossip, StartError> {
         config.check()?;
-        let me = config.me.clone();
-        let identity = Identity { incarnation: clock::wall_ms(), leaving: false, member: me.clone() };
-        let counting = Arc::new(Counting::default());
+        let identity = Identity { incarnation: clock::wall_ms(), leaving: false, member: config.me.clone() };
+        let counters = Arc::new(SharedCounters::default());
         let (commands, to_do) = mpsc::unbounded_channel();
-        let (task, members) = Task::new(Arc::new(socket), identity, config, counting.clone());
+        let (task, members) = Task::new(Arc::new(socket), identity, config, counters.clone());
         seedlog_runtime::spawn(task.run(to_do));
-        Ok(Gossip { commands, members, me, counting })
+        Ok(Gossip { commands, members, counters })
     }
 
     /// All nodes that this node knows. The last value stays readable after gossip has ended.
@@ -40,34 +38,27 @@ impl Gossip {
 
     /// Sets the id of this node's cluster, which is 0 until then. Other nodes see the change, and no death.
     pub fn set_cluster_id(&self, cluster_id: u128) {
-        self.command(Command::SetClusterId(cluster_id));
+        self.change(move |me| me.cluster_id = cluster_id);
     }
 
     /// Sets whether this node wants to join a cluster. Other nodes see the change, and no death.
     pub fn set_joining(&self, joining: bool) {
-        self.command(Command::SetJoining(joining));
+        self.change(move |me| me.joining = joining);
     }
 
     /// Sets the feature level of this node's cluster. Other nodes see the change, and no death.
     pub fn set_cluster_level(&self, level: u32) {
-        self.command(Command::SetClusterLevel(level));
-    }
-
-    /// Sets the address of this node's gRPC. Other nodes see the change, and no death.
-    pub fn set_rpc_addr(&self, rpc_addr: String) -> Result<(), BadMember> {
-        Member { rpc_addr: rpc_addr.clone(), ..self.me.clone() }.check()?;
-        self.command(Command::SetRpcAddr(rpc_addr));
-        Ok(())
+        self.change(move |me| me.cluster_level = level);
     }
 
     pub fn counters(&self) -> Counters {
-        self.counting.read()
+        *self.counters.lock()
     }
 
     /// Reads the counters, also after gossip has ended.
     pub fn counter(&self) -> impl Fn() -> Counters + Send + Sync + 'static {
-        let counting = self.counting.clone();
-        move || counting.read()
+        let counters = self.counters.clone();
+        move || *counters.lock()
     }
 
     /// Tells the other nodes that this node leaves, and ends. Takes less than a probe interval. On return the port is
@@ -81,6 +72,10 @@ impl Gossip {
     pub async fn stop(&self) {
         self.command(Command::Stop);
         self.ended().await;
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Member) + Send + 'static) {
+        self.command(Command::Change(Box::new(change)));
     }
 
     /// The task ignores commands after it has ended.

@@ -19,13 +19,13 @@ impl Task {
         match self.seal.open(from, datagram) {
             Ok(Opened::Packet(packet)) => return self.receive(&packet, from),
             Ok(Opened::Answer(answers)) => self.outbox.sealed.extend(answers),
-            Err(Unsealable::Replayed) => self.counting.replayed.up(),
+            Err(Unsealable::Replayed) => self.counters.lock().replayed += 1,
             Err(error @ Unsealable::Foreign) => {
-                self.counting.foreign.up();
+                self.counters.lock().foreign += 1;
                 self.warn_of_foreign(from, error);
             }
         }
-        self.counting.received.up();
+        self.counters.lock().received += 1;
     }
 
     /// Nodes without a common key do not find each other, and the reason must be in the log.
@@ -38,7 +38,7 @@ impl Task {
     }
 
     pub(crate) fn receive(&mut self, bytes: &[u8], from: SocketAddr) {
-        self.counting.received.up();
+        self.counters.lock().received += 1;
         let received = match Packet::decode(bytes) {
             Ok(Packet::Foca(payload)) => self.receive_foca(payload, from),
             Ok(Packet::Hello { nonce }) => {
@@ -64,12 +64,12 @@ impl Task {
         if let Err(undecodable) = received {
             tracing::debug!(%from, bytes = bytes.len(), %undecodable, "gossip dropped a datagram");
             match undecodable {
-                Undecodable::Foreign { .. } => self.counting.foreign.up(),
+                Undecodable::Foreign { .. } => self.counters.lock().foreign += 1,
                 Undecodable::Sealed => {
-                    self.counting.foreign.up();
+                    self.counters.lock().foreign += 1;
                     self.warn_of_foreign(from, &undecodable);
                 }
-                Undecodable::Garbage => self.counting.garbage.up(),
+                Undecodable::Garbage => self.counters.lock().garbage += 1,
             }
         }
     }
@@ -152,7 +152,7 @@ impl Task {
 pub mod tests {
     use super::*;
     use crate::Config;
-    use crate::counters::Counting;
+    use crate::counters::SharedCounters;
     use crate::identity::tests::identity;
     use foca::{Codec, Header, Member, PostcardCodec, State};
     use rand::RngExt;
@@ -167,7 +167,7 @@ pub mod tests {
         let socket = Socket::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let me = identity(ME, 50);
         let config = Config::new(me.member.clone());
-        Task::new(Arc::new(socket), me, config, Arc::new(Counting::default())).0
+        Task::new(Arc::new(socket), me, config, Arc::new(SharedCounters::default())).0
     }
 
     /// One of a few nodes in one of a few incarnations, at its own address or at another node's.
@@ -281,7 +281,7 @@ pub mod tests {
                 task.outbox.packets.clear();
                 task.outbox.timers.clear();
             }
-            let counters = task.counting.read();
+            let counters = *task.counters.lock();
             assert!(counters.garbage > 100 && counters.foreign > 10, "too little was damaged: {counters:?}");
             assert!(!task.members.others.contains_key(&ME) && task.members.others.len() >= 2, "{:?}", task.members);
             assert_eq!(task.foca.identity().member, identity(ME, 0).member, "only this node changes its own data");

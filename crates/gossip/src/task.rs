@@ -2,9 +2,10 @@
 
 use crate::config::Config;
 use crate::contacts::{Contact, Contacts, Urgency};
-use crate::counters::Counting;
+use crate::counters::SharedCounters;
 use crate::identity::Identity;
 use crate::keys::Keys;
+use crate::member::Member;
 use crate::members::Members;
 use crate::outbox::Outbox;
 use crate::seal::Seal;
@@ -30,12 +31,13 @@ const RESOLVE_MAX: Duration = Duration::from_secs(5);
 const DEAD_ASKED: usize = 3;
 /// How often a leaving node repeats its message, each time to a few members.
 const FAREWELLS: u32 = 3;
+/// How long a node that is gone stays listed, and how many of them are listed at most.
+const REMEMBER: Duration = Duration::from_secs(7 * 24 * 3600);
+const REMEMBERED_MAX: usize = 1024;
 
 pub enum Command {
-    SetClusterId(u128),
-    SetJoining(bool),
-    SetClusterLevel(u32),
-    SetRpcAddr(String),
+    /// Changes what this node tells about itself.
+    Change(Box<dyn FnOnce(&mut Member) + Send>),
     Leave,
     Stop,
 }
@@ -65,7 +67,7 @@ pub struct Task {
     keys: watch::Receiver<Keys>,
     pub(crate) members: Members,
     pub(crate) contacts: Contacts,
-    pub(crate) counting: Arc<Counting>,
+    pub(crate) counters: Arc<SharedCounters>,
     /// The node ids of the members that are suspected.
     suspects: BTreeSet<u64>,
     timers: Timers<Timer>,
@@ -74,8 +76,6 @@ pub struct Task {
     resolving: Option<mpsc::UnboundedReceiver<Resolved>>,
     rng: ChaCha12Rng,
     pub(crate) probe_interval: Duration,
-    remember: Duration,
-    remembered_max: usize,
     renewed: Option<Instant>,
     pub(crate) copy: Option<Answered>,
     pub(crate) warned_of_foreign: Option<Instant>,
@@ -93,9 +93,9 @@ impl Task {
         socket: Arc<Socket>,
         identity: Identity,
         config: Config,
-        counting: Arc<Counting>,
+        counters: Arc<SharedCounters>,
     ) -> (Task, watch::Receiver<Arc<Members>>) {
-        let Config { me, join, mut keys, probe_interval, remember, remembered_max } = config;
+        let Config { me, join, mut keys, probe_interval } = config;
         let now = clock::now();
         let mut members = Members::new(me, now);
         members.join = join.iter().map(|address| (address.clone(), Contact::default())).collect();
@@ -112,7 +112,7 @@ impl Task {
             keys,
             members,
             contacts: Contacts::new(&join, probe_interval, rng("gossip contacts"), now),
-            counting,
+            counters,
             suspects: BTreeSet::new(),
             timers,
             publish,
@@ -120,8 +120,6 @@ impl Task {
             resolving: Some(resolving),
             rng: rng("gossip dead"),
             probe_interval,
-            remember,
-            remembered_max,
             renewed: None,
             copy: None,
             warned_of_foreign: None,
@@ -146,14 +144,7 @@ impl Task {
             };
             in_a_row = if matches!(event, Event::Datagram(_)) { in_a_row + 1 } else { 0 };
             match event {
-                Event::Command(Some(Command::SetClusterId(cluster_id))) => {
-                    self.change(|member| member.cluster_id = cluster_id);
-                }
-                Event::Command(Some(Command::SetJoining(joining))) => self.change(|member| member.joining = joining),
-                Event::Command(Some(Command::SetClusterLevel(level))) => {
-                    self.change(|member| member.cluster_level = level);
-                }
-                Event::Command(Some(Command::SetRpcAddr(rpc_addr))) => self.change(|member| member.rpc_addr = rpc_addr),
+                Event::Command(Some(Command::Change(change))) => self.change(change),
                 Event::Command(Some(Command::Leave)) => {
                     self.say_goodbye().await;
                     break;
@@ -195,7 +186,7 @@ impl Task {
             // This node was stopped, so it cannot know whether the others were silent. Their datagrams wait in the
             // socket: handle them before any deadline.
             tracing::warn!(?late, "gossip was stopped for a while; the deadlines of all other nodes are postponed");
-            self.counting.stalled.up();
+            self.counters.lock().stalled += 1;
             self.timers.postpone(late + tuning::probe_timeout(self.probe_interval));
         }
         while let Some(timer) = self.timers.pop_due(now) {
@@ -234,7 +225,7 @@ impl Task {
             let nonce = self.contacts.ask(None, addr);
             self.send(addr, &Packet::Hello { nonce });
         }
-        if self.members.forget(self.remember, self.remembered_max, now) {
+        if self.members.forget(REMEMBER, REMEMBERED_MAX, now) {
             self.publish();
         }
         let wait = tuning::ask_the_dead(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
@@ -267,7 +258,7 @@ impl Task {
     }
 
     /// Changes this node's data, with a new identity.
-    fn change(&mut self, change: impl FnOnce(&mut crate::Member)) {
+    fn change(&mut self, change: impl FnOnce(&mut Member)) {
         let mut identity = self.foca.identity().above(0);
         change(&mut identity.member);
         if identity.member != self.members.me {
@@ -283,7 +274,7 @@ impl Task {
             return;
         }
         self.renewed = Some(now);
-        self.counting.renewed.up();
+        self.counters.lock().renewed += 1;
         tracing::info!(incarnation, "another node knows a newer incarnation of this node; taking a higher one");
         self.become_identity(self.foca.identity().above(incarnation));
         self.detect_copies();
@@ -321,7 +312,7 @@ impl Task {
     pub(crate) fn take_in(&mut self) {
         while std::mem::take(&mut self.outbox.changed) {
             if std::mem::take(&mut self.outbox.rejoined) {
-                self.counting.renewed.up();
+                self.counters.lock().renewed += 1;
                 tracing::info!("other nodes had declared this node dead; it is back");
             }
             // foca needs this call to connect a new identity with the other members.
@@ -336,8 +327,8 @@ impl Task {
     fn count_suspects(&mut self) {
         let suspected = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
         let suspects: BTreeSet<u64> = suspected.map(|member| member.id().node_id()).collect();
-        self.counting.suspicions.add(suspects.difference(&self.suspects).count());
-        self.counting.suspects.set(suspects.len());
+        self.counters.lock().suspicions += suspects.difference(&self.suspects).count() as u64;
+        self.counters.lock().suspects = suspects.len() as u64;
         self.suspects = suspects;
     }
 
@@ -355,7 +346,7 @@ impl Task {
         if !alone && self.members.is_alone() {
             self.contacts.isolated(now);
         }
-        self.members.forget(self.remember, self.remembered_max, now);
+        self.members.forget(REMEMBER, REMEMBERED_MAX, now);
         self.publish();
     }
 
@@ -376,9 +367,9 @@ impl Task {
         let sealed = self.outbox.sealed.drain(..);
         for (to, bytes) in sealed.chain(packets) {
             match self.socket.send_to(&bytes, to).await {
-                Ok(()) => self.counting.sent.up(),
+                Ok(()) => self.counters.lock().sent += 1,
                 Err(error) => {
-                    self.counting.send_failed.up();
+                    self.counters.lock().send_failed += 1;
                     tracing::debug!(%to, %error, "gossip could not send");
                 }
             }

@@ -86,39 +86,31 @@ impl Packet<'_> {
         if *version != VERSION {
             return Err(Undecodable::Foreign { version: Some(*version) });
         }
-        let [kind, payload @ ..] = rest else { return Err(Undecodable::Garbage) };
-        match kind {
-            0 if payload.len() <= FOCA_BYTES_MAX => Ok(Packet::Foca(payload)),
-            1 => match split_u64(payload) {
-                Some((nonce, [])) => Ok(Packet::Hello { nonce }),
-                _ => Err(Undecodable::Garbage),
-            },
+        Packet::decode_kind(rest).ok_or(Undecodable::Garbage)
+    }
+
+    /// Decodes what follows the version. No byte may be left over.
+    fn decode_kind(bytes: &[u8]) -> Option<Packet<'_>> {
+        let (kind, mut rest) = bytes.split_first()?;
+        let packet = match kind {
+            0 => return (rest.len() <= FOCA_BYTES_MAX).then_some(Packet::Foca(rest)),
+            1 => Packet::Hello { nonce: take_u64(&mut rest)? },
             2 => {
-                let (nonce, rest) = split_u64(payload).ok_or(Undecodable::Garbage)?;
-                match postcard::take_from_bytes(rest) {
-                    Ok((identity, [])) => Ok(Packet::Here { nonce, identity }),
-                    _ => Err(Undecodable::Garbage),
-                }
+                let nonce = take_u64(&mut rest)?;
+                let (identity, after) = postcard::take_from_bytes(rest).ok()?;
+                rest = after;
+                Packet::Here { nonce, identity }
             }
-            3 => {
-                let (node_id, rest) = split_u64(payload).ok_or(Undecodable::Garbage)?;
-                match split_u64(rest) {
-                    Some((incarnation, [])) => Ok(Packet::Known { node_id, incarnation }),
-                    _ => Err(Undecodable::Garbage),
-                }
-            }
-            4 => match payload.try_into() {
-                Ok(number) => Ok(Packet::Again { number: u32::from_le_bytes(number) }),
-                Err(_) => Err(Undecodable::Garbage),
-            },
-            _ => Err(Undecodable::Garbage),
-        }
+            3 => Packet::Known { node_id: take_u64(&mut rest)?, incarnation: take_u64(&mut rest)? },
+            4 => return Some(Packet::Again { number: u32::from_le_bytes(rest.try_into().ok()?) }),
+            _ => return None,
+        };
+        rest.is_empty().then_some(packet)
     }
 }
 
-fn split_u64(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (number, rest) = bytes.split_first_chunk()?;
-    Some((u64::from_le_bytes(*number), rest))
+fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?))
 }
 
 /// The header of a packet of foca: sender, receiver and kind of message.

@@ -151,12 +151,11 @@ async fn a_change_reaches_all_nodes_and_no_node_is_declared_dead() {
         died.is_ok()
     });
     nodes[0].set_cluster_id(77);
-    nodes[0].set_rpc_addr("127.0.0.1:9999".into()).unwrap();
-    assert!(nodes[0].set_rpc_addr("r".repeat(161)).is_err());
+    nodes[0].set_cluster_level(9);
     for node in &nodes[1..] {
         until(node, "the change", |members| {
             let one = &members.get(1).unwrap().member;
-            (one.cluster_id, one.rpc_addr.as_str()) == (77, "127.0.0.1:9999")
+            (one.cluster_id, one.cluster_level) == (77, 9)
         })
         .await;
     }
