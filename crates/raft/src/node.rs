@@ -1,9 +1,8 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
 use crate::held_back::HeldBack;
-use crate::journal::{EndedCalls, Journal};
+use crate::journal::Journal;
 use crate::late_clock::LateClock;
-use crate::membership::own::OwnMembership;
 use crate::peer::addresses::Addresses;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{Forwarder, Peers};
@@ -14,7 +13,6 @@ use crate::stop::StopReason;
 use crate::storage::applied::Progress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
-use crate::storage::purge::Freed;
 use crate::storage::shared::SharedState;
 use crate::storage::state_machine::Raft;
 use crate::storage::writer::{Queue, Request};
@@ -25,9 +23,9 @@ use seedlog_log::{Checkpoint, EntryId, SegmentRepairer};
 use seedlog_runtime::{clock, select, watch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, oneshot};
 
 /// For the request of a member. A dropped reply means that this node does not coordinate.
 pub(crate) type Reply = tokio::sync::oneshot::Sender<seedlog_groups::Response>;
@@ -55,7 +53,8 @@ pub(crate) struct Group {
     pub queue: Queue,
     pub progress: Progress,
     pub state: SharedState,
-    pub freed: watch::Sender<Freed>,
+    /// The node has freed what the commands before this index allow.
+    pub freed: watch::Sender<u64>,
     pub held_back: watch::Sender<Option<HeldBack>>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
@@ -72,7 +71,9 @@ pub(crate) struct Group {
     pub pristine: bool,
     /// Wakes the callers of [`Monitor::out_of_service`].
     pub is_out_of_service: watch::Sender<bool>,
-    pub own_membership: OwnMembership,
+    /// What this node knows of its own membership. `ready.rs` updates both.
+    pub was_member: AtomicBool,
+    pub is_removed: AtomicBool,
     pub tail_lost: TailLost,
     pub repaired: Option<usize>,
 }
@@ -115,7 +116,7 @@ impl Node {
             let _ = ended.await;
         }
         if config.tracer.is_on() {
-            self.ended_calls().flush().await;
+            self.group.process.ended_calls.flush().await;
         }
         self.group.process.stop.shutdown();
     }
@@ -136,10 +137,6 @@ impl Node {
         &self.group.peers
     }
 
-    pub(crate) fn forwarder(&self) -> &Forwarder {
-        &self.group.forwarder
-    }
-
     /// The addresses of the other nodes. A caller that learns a newer address sets it here.
     pub(crate) fn addresses(&self) -> &Addresses {
         &self.group.process.addresses
@@ -153,14 +150,6 @@ impl Node {
         &self.log_store().shared().journal
     }
 
-    pub(crate) fn ended_calls(&self) -> &EndedCalls {
-        &self.group.process.ended_calls
-    }
-
-    pub(crate) fn repairer(&self) -> &SegmentRepairer {
-        &self.group.repairer
-    }
-
     pub(crate) fn progress(&self) -> &Progress {
         &self.group.progress
     }
@@ -172,14 +161,6 @@ impl Node {
 
     pub(crate) fn disk_space(&self) -> &Arc<DiskSpace> {
         &self.group.process.disk_space
-    }
-
-    pub(crate) fn in_flight(&self) -> Arc<Semaphore> {
-        self.group.process.in_flight.clone()
-    }
-
-    pub(crate) fn transfer_term(&self) -> &AtomicU64 {
-        &self.group.transfer_term
     }
 
     /// Stops the node because of a failure.
@@ -202,10 +183,6 @@ impl Node {
         peer_addresses(self.addresses(), &membership, self.config().node_id)
     }
 
-    pub(crate) fn change_lock(&self) -> &Mutex<()> {
-        &self.group.change_lock
-    }
-
     /// Waits until a further read of a client may use the disk.
     pub(crate) async fn read_permit(&self) -> OwnedSemaphorePermit {
         self.group.process.reads.clone().acquire_owned().await.expect("it is never closed")
@@ -215,15 +192,6 @@ impl Node {
     pub(crate) async fn read_disk<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
         let permit = self.read_permit().await;
         self.log_store().shared().read(move || (read(), permit)).await.0
-    }
-
-    pub(crate) fn freed(&self) -> &watch::Sender<Freed> {
-        &self.group.freed
-    }
-
-    /// Changes with each produce call that this node refuses as leader because its disk is full.
-    pub(crate) fn disk_full_refusals(&self) -> &watch::Sender<u64> {
-        &self.group.disk_full_refusals
     }
 
     pub(crate) fn has_applied(&self, entry: Option<EntryId>) -> bool {

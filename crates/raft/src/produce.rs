@@ -13,7 +13,7 @@ use crate::peer::budget::payload_bytes_max;
 use crate::stop::StopReason;
 use crate::storage::disk_space::Full;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, Response, TypeConfig, entry_id, is_relocation, may_use_reserve};
+use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, may_use_reserve};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
@@ -178,7 +178,7 @@ impl Node {
         };
         let reserved = Reserved::new(Some(self.admit(command, &payload).await?), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let answer = self.forwarder().submit(leader, trace, command, payload, reserved.clone());
+        let answer = self.group.forwarder.submit(leader, trace, command, payload, reserved.clone());
         Ok(self.pending(Answer::Forwarded(answer), reserved).traced(call, forward))
     }
 
@@ -208,7 +208,7 @@ impl Node {
         let held = if may_use_reserve(command, payload) { 0 } else { bytes + ENTRY_OVERHEAD_BYTES };
         let permits = held.min(self.config().in_flight_bytes_max) as u32;
         let longest = self.config().leader_wait_max;
-        match clock::timeout(longest, self.in_flight().acquire_many_owned(permits)).await {
+        match clock::timeout(longest, self.group.process.in_flight.clone().acquire_many_owned(permits)).await {
             Ok(Ok(memory)) => Ok(memory),
             Ok(Err(_closed)) => Err(ProduceError::Stopped(self.stop_reason_or_shutdown())),
             Err(_late) => {
@@ -241,7 +241,7 @@ impl Node {
             // The records could not be committed, and a trim would wait behind them.
             return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
         } else {
-            let count = |_: &Full| self.disk_full_refusals().send_modify(|count| *count += 1);
+            let count = |_: &Full| self.group.disk_full_refusals.send_modify(|count| *count += 1);
             Some(self.disk_space().reserve(bytes).await.inspect_err(count).map_err(full)?)
         };
         self.check_running()?;
@@ -320,10 +320,7 @@ impl Pending {
 
 fn local_outcome(node: &Node, answer: Option<ClientWriteResult<TypeConfig>>) -> Applied {
     match answer {
-        Some(Ok(response)) => {
-            let Response { outcome } = response.data;
-            Ok((response.log_id.leader_id.term, outcome))
-        }
+        Some(Ok(response)) => Ok((response.log_id.leader_id.term, response.data)),
         // Each variant is matched here, because openraft's own conversion treats a discarded entry like one that was
         // never appended.
         Some(Err(ClientWriteError::ForwardToLeader(forward))) => {

@@ -14,30 +14,37 @@ use openraft::{RaftMetrics, ServerState};
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Why clients cannot use a node.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
     /// The cluster has removed the node.
-    Removed {
-        node_id: u64,
-    },
+    #[error(
+        "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
+         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, \
+         where OLD is the voter that leaves"
+    )]
+    Removed { node_id: u64 },
     /// The names of the voters that do not answer. The others are no majority.
-    NoMajority {
-        voters: usize,
-        missing: Vec<String>,
-    },
+    #[error(
+        "{} of {voters} voters reachable: {} {} not",
+        voters.saturating_sub(missing.len()),
+        missing.join(", "),
+        if missing.len() == 1 { "is" } else { "are" }
+    )]
+    NoMajority { voters: usize, missing: Vec<String> },
     /// The writer, a read, or the measurement of the free space, has waited for the disk for longer than `longest`.
-    DiskStalled {
-        longest: Duration,
-    },
+    #[error("the disk has not finished a read or a write for more than {longest:?}")]
+    DiskStalled { longest: Duration },
     /// The follower has no space for the entries of its leader, so it falls behind.
+    #[error("the disk is full, so this node cannot store the newest records")]
     DiskFull,
+    #[error("no leader")]
     NoLeader,
     /// The node has not applied all entries that were committed before this term.
+    #[error("this node has not applied all committed entries yet")]
     CatchingUp,
 }
 
@@ -45,30 +52,6 @@ impl Unready {
     /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
     pub fn is_lasting(&self) -> bool {
         !matches!(self, Unready::NoLeader | Unready::CatchingUp)
-    }
-}
-
-impl fmt::Display for Unready {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unready::Removed { node_id } => write!(
-                f,
-                "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-                 start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, \
-                 where OLD is the voter that leaves"
-            ),
-            Unready::NoMajority { voters, missing } => {
-                let are = if missing.len() == 1 { "is" } else { "are" };
-                let reachable = voters.saturating_sub(missing.len());
-                write!(f, "{reachable} of {voters} voters reachable: {} {are} not", missing.join(", "))
-            }
-            Unready::DiskStalled { longest } => {
-                write!(f, "the disk has not finished a read or a write for more than {longest:?}")
-            }
-            Unready::DiskFull => f.write_str("the disk is full, so this node cannot store the newest records"),
-            Unready::NoLeader => f.write_str("no leader"),
-            Unready::CatchingUp => f.write_str("this node has not applied all committed entries yet"),
-        }
     }
 }
 
@@ -130,7 +113,7 @@ impl Monitor {
 
     /// Whether another node has told this one that the cluster has removed it.
     pub(crate) fn is_removed(&self) -> bool {
-        self.node.group.own_membership.is_removed.load(Ordering::Relaxed)
+        self.node.group.is_removed.load(Ordering::Relaxed)
     }
 
     /// # Errors
@@ -298,7 +281,7 @@ pub async fn run(node: Node) {
 
 /// Returns whether the node has asked the other nodes, because it hears no leader.
 async fn update(node: &Node) -> bool {
-    let (contact, own) = (node.peers().contact(), &node.group.own_membership);
+    let (contact, own) = (node.peers().contact(), &node.group);
     if node.membership().is_committed_member() {
         own.was_member.store(true, Ordering::Relaxed);
     }

@@ -56,7 +56,7 @@ struct Relocator {
 
 /// The caller drops this future when the node stops.
 pub async fn run(node: Node) {
-    let mut freed = node.freed().subscribe();
+    let mut freed = node.group.freed.subscribe();
     let mut relocator = Relocator { node: node.clone(), trimmed: TrimmedBytes::default(), has_closed: false };
     loop {
         drop(freed.borrow_and_update());

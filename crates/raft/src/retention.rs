@@ -26,7 +26,7 @@ struct Uncounted {
 pub async fn run(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
-    let (mut checked, mut freed) = (BTreeMap::new(), node.freed().subscribe());
+    let (mut checked, mut freed) = (BTreeMap::new(), node.group.freed.subscribe());
     loop {
         select! {
             _ = node.stopped() => return,

@@ -4,16 +4,15 @@ use crate::coordinator;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
-use crate::membership::own::OwnMembership;
 use crate::membership::transfer;
 use crate::node::{Group, Node, reason_of};
-use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
 use crate::process::Process;
 use crate::ready;
 use crate::relocation;
+use crate::repair::context::StartContext;
 use crate::repair::live;
-use crate::repair::startup::{LogOpener, Ready, StartContext};
+use crate::repair::startup::{LogOpener, Ready};
 use crate::repair::tail_lost::{TailLost, TailLostFile};
 use crate::repair::{scrub, tail_recovery};
 use crate::retention;
@@ -22,7 +21,7 @@ use crate::stop::{Stop, StopReason};
 use crate::storage::applied::Progress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
-use crate::storage::purge::{self, Freed};
+use crate::storage::purge;
 use crate::storage::recent_entries::RecentEntries;
 use crate::storage::shared::{SharedLog, SharedState};
 use crate::storage::state_machine::{Raft, StateMachine};
@@ -40,7 +39,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 
 impl Node {
@@ -67,24 +66,21 @@ impl Node {
     ) -> Result<Node, StartError> {
         let raft_config = Arc::new(raft_config(&config)?);
         let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
-        let log_config = log_config(&config, owner);
-        let vote_file = VoteFile::new(disk.clone(), &group_dir, owner);
-        let tail_lost_file = TailLostFile::new(disk.clone(), &group_dir, owner);
         let (addresses, counters) = (context.addresses.clone(), context.counters.clone());
         // The membership has the address that this node had when it was added.
         addresses.set(config.node_id, &config.rpc_addr);
-        let own_membership = OwnMembership::new(context.was_member);
-        let peers = Peers::new(owner, config.dialer.clone(), addresses.clone(), config.patience());
+        let was_member = AtomicBool::new(context.was_member);
         let opener = LogOpener {
+            config: log_config(&config, owner),
+            vote: VoteFile::new(disk.clone(), &group_dir, owner),
+            tail_lost: TailLostFile::new(disk.clone(), &group_dir, owner),
+            peers: Peers::new(owner, config.dialer.clone(), addresses.clone(), config.patience()),
             disk: disk.clone(),
             dir: group_dir.clone(),
-            config: log_config.clone(),
-            vote: vote_file.clone(),
-            tail_lost: tail_lost_file.clone(),
-            peers: peers.clone(),
             context,
             pause: config.heartbeat,
         };
+        let (peers, tail_lost_file) = (opener.peers.clone(), opener.tail_lost.clone());
         let Ready { opened, vote, is_tail_lost, repaired } = opener.open().await?;
         if let Some(torn) = &opened.recovered.torn {
             tracing::warn!(%torn, "cut off the last write, which a crash interrupted");
@@ -95,10 +91,9 @@ impl Node {
         }
         let mut past = Past { vote, last: opened.recovered.last, is_tail_lost };
 
-        let sync_latency = SyncLatency::measure(disk.clone(), &group_dir, config.heartbeat).await;
-        let stop = Stop::new();
-        let parts = StorageParts { disk, dir: group_dir, log_config, vote_file, addresses: &addresses, peers: &peers };
-        let (storage, state_machine) = parts.start(opened, vote, &config, &stop);
+        let sync_latency = SyncLatency::measure(disk, &group_dir, config.heartbeat).await;
+        let stop = Stop::default();
+        let (storage, state_machine) = Storage::start(&opener, opened, vote, &config, &stop);
         let snapshot = state_machine.current_snapshot();
         let forwarder = Forwarder::new(peers.clone(), config.response_timeout);
         let network = Network { peers: peers.clone(), log: storage.log.shared().clone() };
@@ -110,7 +105,7 @@ impl Node {
             warn_of_a_slow_disk(&sync_latency);
         }
 
-        let freed = watch::channel(Freed::default()).0;
+        let freed = watch::channel(0).0;
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
         let freeing = purge::run(
             raft.clone(),
@@ -162,7 +157,8 @@ impl Node {
                 level_proposed: AtomicU32::new(0),
                 pristine,
                 is_out_of_service: watch::channel(false).0,
-                own_membership,
+                was_member,
+                is_removed: AtomicBool::new(false),
                 tail_lost: TailLost::new(tail_lost_file, past.is_tail_lost),
                 repaired,
             }),
@@ -216,16 +212,6 @@ fn log_config(config: &NodeConfig, owner: Identity) -> Config {
     log_config
 }
 
-/// What [`StorageParts::start`] needs.
-struct StorageParts<'a> {
-    disk: Arc<dyn Disk>,
-    dir: PathBuf,
-    log_config: Config,
-    vote_file: VoteFile,
-    addresses: &'a Addresses,
-    peers: &'a Peers,
-}
-
 /// The log, its writer and its repair while the node runs.
 struct Storage {
     log: LogStore,
@@ -236,10 +222,16 @@ struct Storage {
     disk_space: Arc<DiskSpace>,
 }
 
-impl StorageParts<'_> {
+impl Storage {
     /// Starts the writer and the repair of the opened log.
-    fn start(self, opened: Opened, vote: Option<Vote>, config: &NodeConfig, stop: &Stop) -> (Storage, StateMachine) {
-        let StorageParts { disk, dir, log_config, vote_file, addresses, peers } = self;
+    fn start(
+        opener: &LogOpener,
+        opened: Opened,
+        vote: Option<Vote>,
+        config: &NodeConfig,
+        stop: &Stop,
+    ) -> (Storage, StateMachine) {
+        let LogOpener { disk, dir, peers, context, .. } = opener;
         let Opened { writer: log, reader, recovered } = opened;
         let disk_space = Arc::new(DiskSpace::new(disk.clone(), dir.clone(), config.reserve_bytes));
         let recent = RecentEntries::new(recovered.last_purged, recovered.last, config.recent_bytes_max);
@@ -249,18 +241,18 @@ impl StorageParts<'_> {
         let queue = writer::start(writer::Parts {
             log,
             reader: reader.clone(),
-            vote: vote_file,
+            vote: opener.vote.clone(),
             shared: shared.clone(),
             disk_space: disk_space.clone(),
             stop: stop.clone(),
         });
-        let repairer = SegmentRepairer::new(disk, dir, log_config, reader.clone());
+        let repairer = SegmentRepairer::new(disk.clone(), dir.clone(), opener.config.clone(), reader.clone());
         let (repair_queue, worker) = live::repair_queue(live::Parts {
             repairer: repairer.clone(),
             queue: queue.clone(),
             shared: shared.clone(),
             peers: peers.clone(),
-            addresses: addresses.clone(),
+            addresses: context.addresses.clone(),
             node_id: config.node_id,
             pause: config.heartbeat,
             stop: stop.clone(),

@@ -2,35 +2,23 @@
 
 use seedlog_runtime::watch;
 use std::fmt;
-use std::sync::Arc;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StopReason {
     /// A caller shut the node down.
+    #[error("the node was shut down")]
     Shutdown,
     /// The node failed. The text names the operation, the file and the error.
+    #[error("the node has failed: {0}")]
     Failed(String),
 }
 
-impl fmt::Display for StopReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StopReason::Shutdown => f.write_str("the node was shut down"),
-            StopReason::Failed(reason) => write!(f, "the node has failed: {reason}"),
-        }
-    }
-}
-
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Stop {
-    reason: Arc<watch::Sender<Option<StopReason>>>,
+    reason: watch::Sender<Option<StopReason>>,
 }
 
 impl Stop {
-    pub fn new() -> Stop {
-        Stop { reason: Arc::new(watch::channel(None).0) }
-    }
-
     pub fn fail(&self, reason: impl fmt::Display) {
         if self.set(StopReason::Failed(reason.to_string())) {
             tracing::error!(%reason, "the node is stopping");
@@ -67,7 +55,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_reason_stays() {
-        let stop = Stop::new();
+        let stop = Stop::default();
         assert_eq!(stop.reason(), None);
         stop.fail("sync a: gone");
         stop.shutdown();

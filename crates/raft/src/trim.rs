@@ -24,11 +24,11 @@ impl Partition {
             }?,
         };
         self.wait_until(|partition| partition.first_offset >= first_offset).await;
-        let (deleted_end, mut freed) = (self.node.applied().state.deleted_end, self.node.freed().subscribe());
+        let (deleted_end, mut freed) = (self.node.applied().state.deleted_end, self.node.group.freed.subscribe());
         select! {
             reason = self.node.stopped() => Err(TrimError::Stopped(reason)),
             // The channel closes only when the node stops.
-            _ = freed.wait_for(|freed| freed.end >= deleted_end) => Ok(first_offset),
+            _ = freed.wait_for(|freed| *freed >= deleted_end) => Ok(first_offset),
         }
     }
 

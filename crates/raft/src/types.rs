@@ -3,11 +3,11 @@
 use crate::rt::Rt;
 use crate::storage::reserved::Reserved;
 use bytes::Bytes;
+use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
 use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Command, Entry, EntryId, FeatureLevel, Kind, Outcome};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Standard Raft: a log id is (term, index), so that at most one leader exists per term.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,7 +15,7 @@ pub struct TypeConfig;
 
 impl openraft::RaftTypeConfig for TypeConfig {
     type D = Proposal;
-    type R = Response;
+    type R = Outcome;
     type NodeId = u64;
     type Node = Peer;
     type Term = u64;
@@ -51,7 +51,8 @@ pub struct Peer {
 }
 
 /// A proposed entry. Raft assigns its id.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("{:?} of {} bytes", self.kind(), payload.len())]
 pub struct Proposal {
     pub command: bool,
     /// The append time that the proposing leader chose, in milliseconds since 1970.
@@ -74,12 +75,6 @@ impl Proposal {
     }
 }
 
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} of {} bytes", self.kind(), self.payload.len())
-    }
-}
-
 /// Whether an entry needs neither free memory nor free disk space. The reserve of the disk exists so that an operator
 /// can delete records on a full disk. Nothing that a producer or a reader causes may use it.
 pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
@@ -90,12 +85,6 @@ pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
 /// A relocation needs memory as records do. It may use three quarters of the reserve, because it frees space.
 pub fn is_relocation(command: bool, payload: &[u8]) -> bool {
     command && matches!(Command::decode(payload), Ok(Command::Relocate(_)))
-}
-
-/// The result of an applied entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Response {
-    pub outcome: Outcome,
 }
 
 mod serde_bytes_as_vec {

@@ -128,15 +128,11 @@ pub fn entry_to_log(entry: v1::Entry) -> Result<Entry, Malformed> {
 
 pub fn append(request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
     v1::AppendRequest {
-        route: None,
         leader: Some(ballot(&request.vote)),
         previous: request.prev_log_id.map(log_id),
         entries: request.entries.iter().map(entry).collect(),
         committed: request.leader_commit.map(log_id),
-        acknowledged: None,
-        missing: Vec::new(),
-        clock_ms: 0,
-        use_reserve: false,
+        ..v1::AppendRequest::default()
     }
 }
 

@@ -51,7 +51,7 @@ impl Traced {
         let Some(kept) = node.monitor().tracer().end(&call, clock::now()) else { return };
         if let Some(entry) = entry {
             let steps = node.journal().steps_of(entry, kept.call.began());
-            return node.ended_calls().add(EndedCall { kept, proposed, entry, steps });
+            return node.group.process.ended_calls.add(EndedCall { kept, proposed, entry, steps });
         }
         let below_call = Spans::new(node, &kept.call.context);
         let propose = below_call.span("propose", kept.call.began(), proposed);

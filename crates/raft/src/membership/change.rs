@@ -156,7 +156,7 @@ impl Membership {
     /// Waits until this node makes no other change, and until the last change of the leader before it is committed.
     pub(crate) async fn lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
         let locked = async {
-            let lock = self.node.change_lock().lock().await;
+            let lock = self.node.group.change_lock.lock().await;
             self.last_change_committed().await;
             ChangeLock(lock)
         };
@@ -188,7 +188,7 @@ impl Membership {
     }
 
     pub(super) fn try_lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
-        self.node.change_lock().try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
+        self.node.group.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
     }
 
     pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
@@ -201,7 +201,7 @@ impl Membership {
             return Ok(());
         }
         let to = self.successor(&status, to).await?;
-        self.node.transfer_term().fetch_max(status.term, Ordering::Relaxed);
+        self.node.group.transfer_term.fetch_max(status.term, Ordering::Relaxed);
         self.node
             .raft()
             .trigger()

@@ -66,12 +66,12 @@ impl Changes {
         // openraft updates the metrics behind [`Monitor::status`] a little later.
         loop {
             let rare = self.rare.borrow_watched().clone();
-            let is_told = {
+            let is_updated = {
                 let all = self.all.borrow_watched();
                 (all.state, all.current_leader) == (rare.state, rare.current_leader)
                     && all.membership_config == rare.membership_config
             };
-            if is_told {
+            if is_updated {
                 return;
             }
             if self.all.changed().await.is_err() {

@@ -61,8 +61,7 @@ impl Membership {
             reason = self.node.stopped() => return Err(unknown(reason.to_string())),
             raised = clock::timeout(RAISE_MAX, self.node.raft().client_write(proposal)) => raised,
         };
-        match raised.map_err(|late| unknown(late.to_string()))?.map_err(|error| self.change_error(error))?.data.outcome
-        {
+        match raised.map_err(|late| unknown(late.to_string()))?.map_err(|error| self.change_error(error))?.data {
             Outcome::LevelRaised { level } => {
                 tracing::info!("the cluster has feature level {level}");
                 Ok(())

@@ -6,12 +6,10 @@
 //! - `transfer.rs`: transfers the leadership away from a node with a full or stalled disk or a damaged log.
 //! - `level.rs`: the cluster's feature level, and which level each member supports.
 //! - `changes.rs`: tells other tasks that the leader or the membership changed.
-//! - `own.rs`: whether this node has been a member, and whether it is removed.
 
 pub mod change;
 pub mod changes;
 mod level;
-pub mod own;
 pub mod replace;
 mod successor;
 pub mod transfer;

@@ -49,15 +49,8 @@ pub struct FromLeader {
 impl Contact {
     pub fn new() -> Contact {
         let (answers, hints) = (BTreeMap::new(), LeaderHints::default());
-        Contact {
-            inner: Arc::new(Mutex::new(Inner {
-                since: clock::now(),
-                answers,
-                leader: None,
-                full: BTreeMap::new(),
-                hints,
-            })),
-        }
+        let inner = Inner { since: clock::now(), answers, leader: None, full: BTreeMap::new(), hints };
+        Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

@@ -12,6 +12,7 @@ use crate::peer::addresses::Addresses;
 use crate::storage::shared::SharedLog;
 use crate::types::{LogId, Peer, Snapshot, TypeConfig, Vote, entry_id};
 use crate::wire;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
@@ -29,7 +30,6 @@ use seedlog_runtime::rpc::{Dialer, MESSAGE_BYTES_MAX, node_wire as as_encoded};
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -48,7 +48,6 @@ const GROUP_CALLS_PER_CONNECTION: usize = 512;
 type SharedClient = Arc<(String, Client)>;
 type Client = RaftClient<Channel>;
 type Failure = RPCError<TypeConfig>;
-type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Calls other nodes: for openraft, and for this node's own questions.
 #[derive(Clone)]
@@ -208,9 +207,7 @@ impl Peers {
         let answer = with_timeout(CHANGE_MAX, client.change(request)).await.map_err(unknown)?;
         answer.into_inner().failure.map_or(Ok(()), Err)
     }
-}
 
-impl Peers {
     fn dial(&self, address: &str) -> Result<Client, Status> {
         let channel = self.dialer.channel(address).map_err(|bad| Status::unavailable(bad.to_string()))?;
         let client = RaftClient::new(channel);

@@ -3,8 +3,8 @@
 use super::entries::{self, EntryQuery};
 use super::{append, serve_forward};
 use crate::node::Node;
+use crate::repair::context::Repairing;
 use crate::repair::counters::RepairCounters;
-use crate::repair::startup::Repairing;
 use crate::types::{self, TypeConfig};
 use crate::wire;
 use futures_util::stream::BoxStream;
@@ -265,7 +265,7 @@ impl Raft for Service {
             Backend::Node(node) => entries::answer(node.log_store(), &query).await,
             Backend::EntrySource(source) => entries::answer(source, &query).await,
         };
-        self.counters.served(served.entries.len());
+        self.counters.lock().served_entries += served.entries.len() as u64;
         answer(served)
     }
 }

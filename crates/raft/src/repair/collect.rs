@@ -1,14 +1,33 @@
 //! Part of the start-up repair: asks peers for the missing entries and checks their answers.
 
+use super::context::{Repairing, StartContext};
 use super::fetch::Round;
-use super::startup::{LogOpener, Repair, Repairing, StartContext};
-use crate::peer::{EntryQuery, take_entries};
+use crate::peer::addresses::peer_addresses;
+use crate::peer::{EntryQuery, Peers, take_entries};
 use crate::wire;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{Checkpoint, DamageReport, Entry, EntrySource};
+use seedlog_log::{Checkpoint, DamageReport, Entry, EntrySource, Identity, RepairPlan};
 use seedlog_runtime::{blocking, clock};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The progress of a repair.
+#[derive(Default)]
+pub(super) struct Repair {
+    pub plan: RepairPlan,
+    /// How many bytes of payload one round fetches.
+    pub round_bytes: usize,
+    /// What was missing before the last round.
+    pub before: Option<DamageReport>,
+    pub fetched: usize,
+    /// The value of `fetched` before the last round.
+    pub fetched_before: usize,
+    /// Counts refusals, so that the next question goes to another peer.
+    pub turn: usize,
+    /// How often in a row the survey found nothing to repair, although the log did not open.
+    pub found_nothing: u32,
+}
 
 enum Answer {
     Entries(Vec<Entry>),
@@ -20,7 +39,11 @@ enum Answer {
 
 /// One survey of the damage, and what is needed to ask the peers.
 pub(super) struct Collect<'a> {
-    pub opener: &'a LogOpener,
+    pub peers: &'a Peers,
+    pub context: &'a StartContext,
+    pub me: Identity,
+    /// The pause before the same peer is asked again.
+    pub pause: Duration,
     pub report: &'a DamageReport,
     pub source: Arc<EntrySource>,
 }
@@ -50,7 +73,7 @@ impl Collect<'_> {
                 match self.ask_peers(&query, repair).await {
                     Answer::Entries(entries) => {
                         repair.fetched += entries.len();
-                        self.opener.context.counters.repaired(entries.len());
+                        self.context.counters.lock().repaired_entries += entries.len() as u64;
                         bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
                         repair.plan.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry)));
                     }
@@ -76,17 +99,17 @@ impl Collect<'_> {
         self.report_progress(lacks.clone());
         loop {
             // The known peers may have changed since the last round.
-            let addresses = self.opener.peer_addresses(self.report);
-            let mut round = Round::new(&self.opener.peers, &addresses, query, &mut repair.turn);
+            let addresses = peer_addresses(&self.context.addresses, &self.report.membership, self.me.node_id);
+            let mut round = Round::new(self.peers, &addresses, query, &mut repair.turn);
             while let Some(response) = round.answer().await {
                 match self.check_answer(response, query).await {
                     Ok(answer) => return answer,
                     Err(why) => round.refuse(&why),
                 }
             }
-            let said = round.refusals();
-            self.report_progress(format!("{lacks}{said}"));
-            clock::sleep(self.opener.pause).await;
+            let refusals = round.refusals();
+            self.report_progress(format!("{lacks}{refusals}"));
+            clock::sleep(self.pause).await;
         }
     }
 
@@ -128,11 +151,11 @@ impl Collect<'_> {
     }
 
     fn report_progress(&self, about: String) {
-        let StartContext { repairing, counters, .. } = &self.opener.context;
+        let StartContext { repairing, counters, .. } = self.context;
         if repairing.borrow().as_ref().is_none_or(|repairing| repairing.about != about) {
             tracing::info!("{about}");
         }
-        let (me, source) = (self.opener.config.owner, self.source.clone());
+        let (me, source) = (self.me, self.source.clone());
         repairing.send(Some(Repairing { about, me, source, counters: counters.clone() }));
     }
 }

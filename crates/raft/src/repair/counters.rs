@@ -4,24 +4,12 @@
 
 use seedlog_log::Scrubbed;
 use seedlog_runtime::clock;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The counters of one node. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct RepairCounters {
-    counts: Arc<Counts>,
-}
-
-#[derive(Default)]
-struct Counts {
-    is_repairing: AtomicBool,
-    repaired_entries: AtomicU64,
-    served_entries: AtomicU64,
-    scrubbed_bytes: AtomicU64,
-    scrub_passes: AtomicU64,
-    scrub_damaged_segments: AtomicU64,
-    scrub_ended_ms: AtomicU64,
+    counts: Arc<Mutex<RepairCounts>>,
 }
 
 /// The values of [`RepairCounters`] at one moment.
@@ -44,42 +32,23 @@ pub struct RepairCounts {
 }
 
 impl RepairCounters {
-    /// The values are read one after the other, not at the same instant.
     pub fn now(&self) -> RepairCounts {
-        let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let counts = &*self.counts;
-        RepairCounts {
-            is_repairing: counts.is_repairing.load(Ordering::Relaxed),
-            repaired_entries: of(&counts.repaired_entries),
-            served_entries: of(&counts.served_entries),
-            scrubbed_bytes: of(&counts.scrubbed_bytes),
-            scrub_passes: of(&counts.scrub_passes),
-            scrub_damaged_segments: of(&counts.scrub_damaged_segments),
-            scrub_ended_ms: Some(of(&counts.scrub_ended_ms)).filter(|ms| *ms > 0),
-        }
+        *self.lock()
     }
 
-    pub(crate) fn is_repairing(&self, is_repairing: bool) {
-        self.counts.is_repairing.store(is_repairing, Ordering::Relaxed);
-    }
-
-    pub(crate) fn repaired(&self, entries: usize) {
-        self.counts.repaired_entries.fetch_add(entries as u64, Ordering::Relaxed);
-    }
-
-    pub(crate) fn served(&self, entries: usize) {
-        self.counts.served_entries.fetch_add(entries as u64, Ordering::Relaxed);
+    pub(crate) fn lock(&self) -> MutexGuard<'_, RepairCounts> {
+        self.counts.lock().expect("no holder panics")
     }
 
     /// Counts one step of a scrub.
     pub(crate) fn scrubbed(&self, step: &Scrubbed) {
-        let counts = &*self.counts;
+        let mut counts = self.lock();
         match step {
-            Scrubbed::Sound { bytes } => drop(counts.scrubbed_bytes.fetch_add(*bytes, Ordering::Relaxed)),
-            Scrubbed::Unsound { .. } => drop(counts.scrub_damaged_segments.fetch_add(1, Ordering::Relaxed)),
+            Scrubbed::Sound { bytes } => counts.scrubbed_bytes += bytes,
+            Scrubbed::Unsound { .. } => counts.scrub_damaged_segments += 1,
             Scrubbed::End => {
-                counts.scrub_ended_ms.store(clock::wall_ms(), Ordering::Relaxed);
-                counts.scrub_passes.fetch_add(1, Ordering::Relaxed);
+                counts.scrub_ended_ms = Some(clock::wall_ms());
+                counts.scrub_passes += 1;
             }
         }
     }

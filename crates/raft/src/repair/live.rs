@@ -9,16 +9,15 @@
 //! A read of a damaged entry waits meanwhile.
 
 use super::fetch::Round;
-use super::queue::{LiveRepairs, RepairQueue, RepairRequest, RepairStatus};
+use super::queue::{RepairQueue, RepairRequest, RepairStatus};
 use crate::peer::addresses::{Addresses, peer_addresses};
 use crate::peer::{EntryQuery, Peers, take_entries};
 use crate::stop::Stop;
 use crate::storage::shared::{SharedLog, SharedState};
 use crate::storage::writer::{Queue, Request};
 use seedlog_log::{DamagedSegment, Entry, Examined, OpenError, RepairedSegment, SegmentRepairer};
-use seedlog_runtime::{blocking, clock, select, watch};
+use seedlog_runtime::{blocking, clock, select};
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -52,6 +51,7 @@ pub struct RepairWorker {
 }
 
 /// The repair of one reported entry.
+#[derive(Default)]
 struct Job {
     index: u64,
     /// Copies from peers. They are committed, so they stay valid.
@@ -72,8 +72,7 @@ enum Attempt {
 
 pub fn repair_queue(parts: Parts) -> (RepairQueue, RepairWorker) {
     let (requests, receiver) = mpsc::unbounded_channel();
-    let status =
-        Arc::new(RepairStatus { repaired: watch::channel(LiveRepairs::default()).0, damaged: watch::channel(None).0 });
+    let status = Arc::<RepairStatus>::default();
     (
         RepairQueue { requests, status: status.clone() },
         RepairWorker { parts, requests: receiver, status, noted_from: None, needs_restart: false },
@@ -135,7 +134,7 @@ impl RepairWorker {
         let (repairer, index) = (self.parts.repairer.clone(), job.index);
         match blocking(move || repairer.examine(index)).await {
             Ok(Examined::Gone) => Attempt::Repaired,
-            Ok(Examined::Open) => match self.ask_writer(|done| Request::Close { index, done }).await {
+            Ok(Examined::Open) => match self.parts.queue.ask(|done| Request::Close { index, done }).await {
                 // Only a closed segment can be examined.
                 Ok(()) => Attempt::Retry(format!("the segment of entry {index} is damaged; closed it for the repair")),
                 Err(error) => Attempt::Failed(error.to_string()),
@@ -302,31 +301,17 @@ impl RepairWorker {
     }
 
     async fn adopt(&self, repaired: Box<RepairedSegment>) -> Attempt {
-        match self.ask_writer(|done| Request::Adopt { repaired, done }).await {
+        match self.parts.queue.ask(|done| Request::Adopt { repaired, done }).await {
             Ok(true) => Attempt::Repaired,
             Ok(false) => Attempt::Retry("a damaged segment was truncated during its repair".to_owned()),
             Err(error) => Attempt::Failed(error.to_string()),
         }
-    }
-
-    async fn ask_writer<T>(&self, request: impl FnOnce(oneshot::Sender<io::Result<T>>) -> Request) -> io::Result<T> {
-        let (done, answer) = oneshot::channel();
-        let ended = || io::Error::other("the log's writer has stopped");
-        self.parts.queue.send(request(done)).map_err(|_| ended())?;
-        answer.await.map_err(|_| ended())?
     }
 }
 
 fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) {
     match jobs.iter_mut().find(|job| job.index == index) {
         Some(job) => job.waiters.push(answer),
-        None => jobs.push(Job {
-            index,
-            copies: BTreeMap::new(),
-            turn: 0,
-            trimmed_since: None,
-            waiters: vec![answer],
-            last_message: String::new(),
-        }),
+        None => jobs.push(Job { index, waiters: vec![answer], ..Job::default() }),
     }
 }

@@ -3,6 +3,7 @@
 //! At a start, before Raft runs:
 //!
 //! - `startup.rs`: opens the log, and repairs it until it opens. `collect.rs` gets what is missing from the peers.
+//! - `context.rs`: what the starting node shares with gossip and the listeners.
 //!
 //! While the node runs:
 //!
@@ -18,6 +19,7 @@
 //! numbers for the metrics.
 
 pub mod collect;
+pub mod context;
 pub mod counters;
 pub mod fetch;
 pub mod live;

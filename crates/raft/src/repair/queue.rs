@@ -27,6 +27,7 @@ pub struct RepairQueue {
     pub(super) status: Arc<RepairStatus>,
 }
 
+#[derive(Default)]
 pub(super) struct RepairStatus {
     pub repaired: watch::Sender<LiveRepairs>,
     /// Since when the log has known damage; `None` if it has none.
@@ -54,9 +55,7 @@ impl RepairQueue {
     /// A queue without a worker, for tests of the log store.
     #[cfg(test)]
     pub fn without_worker() -> RepairQueue {
-        let status =
-            RepairStatus { repaired: watch::channel(LiveRepairs::default()).0, damaged: watch::channel(None).0 };
-        RepairQueue { requests: mpsc::unbounded_channel().0, status: Arc::new(status) }
+        RepairQueue { requests: mpsc::unbounded_channel().0, status: Arc::default() }
     }
 
     pub fn live_repairs(&self) -> LiveRepairs {

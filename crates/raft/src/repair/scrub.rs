@@ -42,7 +42,7 @@ pub async fn run(node: Node) {
 
 /// One scrub of the whole log. It does not wait for the repairs.
 async fn pass(node: &Node, rate: u64) -> Result<(), StopReason> {
-    let mut scrub = Scrub::new(node.repairer().clone());
+    let mut scrub = Scrub::new(node.group.repairer.clone());
     loop {
         match step(node, &mut scrub).await? {
             Scrubbed::End => return Ok(()),
@@ -64,7 +64,7 @@ async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
     if let Some(reason) = node.stop_reason() {
         return Err(reason);
     }
-    let mut taken = std::mem::replace(scrub, Scrub::new(node.repairer().clone()));
+    let mut taken = std::mem::replace(scrub, Scrub::new(node.group.repairer.clone()));
     let (back, scrubbed) = node
         .read_disk(move || {
             let scrubbed = taken.step(STEP_BYTES);
@@ -83,7 +83,7 @@ impl Node {
     /// # Errors
     /// If the node stops.
     pub async fn scrub(&self, mut on_progress: impl FnMut(Scrubbing)) -> Result<(Scrubbing, Vec<String>), StopReason> {
-        let mut scrub = Scrub::new(self.repairer().clone());
+        let mut scrub = Scrub::new(self.group.repairer.clone());
         let (mut progress, mut found, mut failures) = (Scrubbing::default(), Vec::new(), Vec::new());
         loop {
             match step(self, &mut scrub).await? {

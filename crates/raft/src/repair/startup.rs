@@ -6,16 +6,15 @@
 
 use crate::error::StartError;
 use crate::peer::Peers;
-use crate::peer::addresses::{Addresses, peer_addresses};
-use crate::repair::collect::Collect;
-use crate::repair::counters::RepairCounters;
+use crate::peer::addresses::peer_addresses;
+use crate::repair::collect::{Collect, Repair};
+use crate::repair::context::StartContext;
 use crate::repair::tail_lost::TailLostFile;
 use crate::storage::vote::VoteFile;
 use crate::types::Vote;
-use seedlog_log::{Config, DamageReport, EntrySource, Identity, OpenError, Opened, RepairPlan};
+use seedlog_log::{Config, DamageReport, EntrySource, OpenError, Opened};
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::{blocking, clock, watch};
-use std::collections::BTreeMap;
+use seedlog_runtime::{blocking, clock};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,38 +23,6 @@ use std::time::Duration;
 const ROUND_BYTES: usize = 64 << 20;
 /// How long a node without any known peer waits for gossip to report one.
 const PEERS_WAIT_MAX: Duration = Duration::from_secs(10);
-
-/// What a starting node shares with its surroundings.
-#[derive(Clone)]
-pub struct StartContext {
-    /// The addresses of the peers. Gossip updates them.
-    pub addresses: Addresses,
-    /// Whether gossip runs and may still report peers.
-    pub hears: bool,
-    /// Whether the node has ever been a member of its cluster.
-    pub was_member: bool,
-    /// The state of the start-up repair; `None` if there is none.
-    pub repairing: watch::Sender<Option<Repairing>>,
-    /// The counters, for the whole life of the node.
-    pub counters: RepairCounters,
-}
-
-impl Default for StartContext {
-    fn default() -> StartContext {
-        let (addresses, repairing) = (Addresses::default(), watch::channel(None).0);
-        StartContext { addresses, hears: false, was_member: false, repairing, counters: RepairCounters::default() }
-    }
-}
-
-/// The state of a start-up repair.
-#[derive(Clone)]
-pub struct Repairing {
-    /// For people: which entries are missing, and what the peers answered.
-    pub about: String,
-    pub(crate) me: Identity,
-    pub(crate) source: Arc<EntrySource>,
-    pub(crate) counters: RepairCounters,
-}
 
 /// Opens the log, and repairs it first if necessary.
 pub(crate) struct LogOpener {
@@ -80,23 +47,6 @@ pub(crate) struct Ready {
     pub repaired: Option<usize>,
 }
 
-/// The progress of a repair.
-#[derive(Default)]
-pub(super) struct Repair {
-    pub plan: RepairPlan,
-    /// How many bytes of payload one round fetches.
-    pub round_bytes: usize,
-    /// What was missing before the last round.
-    pub before: Option<DamageReport>,
-    pub fetched: usize,
-    /// The value of `fetched` before the last round.
-    pub fetched_before: usize,
-    /// Counts refusals, so that the next question goes to another peer.
-    pub turn: usize,
-    /// How often in a row the survey found nothing to repair, although the log did not open.
-    pub found_nothing: u32,
-}
-
 impl LogOpener {
     /// # Errors
     /// The damage, if it cannot be repaired or there is no peer. The log has lost nothing more by then.
@@ -105,7 +55,7 @@ impl LogOpener {
         loop {
             let error = match self.try_open().await {
                 Ok((opened, vote, is_tail_lost)) => {
-                    self.context.counters.is_repairing(false);
+                    self.context.counters.lock().is_repairing = false;
                     let repaired = repair.before.map(|_| repair.fetched);
                     if let Some(entries) = repaired {
                         tracing::info!(entries, "the log is repaired");
@@ -117,7 +67,7 @@ impl LogOpener {
                 Err(error) => return Err(error),
             };
             tracing::warn!(%error, "the log is damaged");
-            self.context.counters.is_repairing(true);
+            self.context.counters.lock().is_repairing = true;
             if !self.repair(&mut repair).await? {
                 return Err(error);
             }
@@ -177,7 +127,8 @@ impl LogOpener {
                     "the end of the log is lost, and with it the index of the last entry"
                 );
             }
-            let collect = Collect { opener: self, report: &report, source: Arc::new(source) };
+            let (peers, context, me, pause) = (&self.peers, &self.context, self.config.owner, self.pause);
+            let collect = Collect { peers, context, me, pause, report: &report, source: Arc::new(source) };
             collect.missing(repair).await;
             let is_replaced = repair.plan.start.as_ref().is_some_and(|start| start.next_index() >= report.end);
             self.apply(repair).await?;
@@ -223,7 +174,7 @@ impl LogOpener {
     async fn knows_peers(&self, report: &DamageReport) -> bool {
         let waits_until = clock::now() + PEERS_WAIT_MAX;
         loop {
-            if !self.peer_addresses(report).is_empty() {
+            if !peer_addresses(&self.context.addresses, &report.membership, self.config.owner.node_id).is_empty() {
                 return true;
             }
             if !self.context.hears || clock::now() > waits_until {
@@ -231,10 +182,6 @@ impl LogOpener {
             }
             clock::sleep(self.pause).await;
         }
-    }
-
-    pub(super) fn peer_addresses(&self, report: &DamageReport) -> BTreeMap<u64, String> {
-        peer_addresses(&self.context.addresses, &report.membership, self.config.owner.node_id)
     }
 }
 

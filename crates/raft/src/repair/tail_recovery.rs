@@ -100,7 +100,7 @@ pub async fn run(node: Node) {
 /// Tells each leader whose appends were refused.
 async fn inform_leaders(node: &Node) {
     let mut refused_leader = node.tail_lost().refused_leader.subscribe();
-    let mut said = String::new();
+    let mut logged = String::new();
     loop {
         let Ok(leader) = refused_leader.wait_for(Option::is_some).await.map(|leader| *leader) else { return };
         let leader = leader.expect("it was waited for");
@@ -115,9 +115,9 @@ async fn inform_leaders(node: &Node) {
             Ok(false) => {}
             Err(status) => {
                 let why = status_reason(&status);
-                if said != why {
+                if logged != why {
                     tracing::info!(why, "cannot tell the leader that this node has lost entries");
-                    said = why;
+                    logged = why;
                 }
             }
         }

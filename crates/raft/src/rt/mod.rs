@@ -3,10 +3,10 @@
 
 mod watch;
 
+use futures_util::future::{BoxFuture, MapErr, TryFutureExt as _};
 use openraft_rt::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
 use seedlog_runtime::clock;
-use std::fmt;
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
@@ -67,23 +67,11 @@ impl openraft_rt::Instant for RtInstant {
     }
 }
 
-pub struct Sleep(Pin<Box<dyn Future<Output = ()> + Send>>);
+type Sleep = BoxFuture<'static, ()>;
 
-impl Future for Sleep {
-    type Output = ();
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().poll(cx)
-    }
-}
-
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("deadline has elapsed")]
 pub struct Elapsed;
-
-impl fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("deadline has elapsed")
-    }
-}
 
 pub struct Timeout<F> {
     future: Pin<Box<F>>,
@@ -101,23 +89,11 @@ impl<F: Future> Future for Timeout<F> {
 }
 
 /// The task panicked, or the runtime is shutting down.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the task ended without a result")]
 pub struct Lost;
 
-impl fmt::Display for Lost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the task ended without a result")
-    }
-}
-
-pub struct Joined<T>(oneshot::Receiver<T>);
-
-impl<T> Future for Joined<T> {
-    type Output = Result<T, Lost>;
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(cx).map(|received| received.map_err(|_| Lost))
-    }
-}
+type Joined<T> = MapErr<oneshot::Receiver<T>, fn(oneshot::error::RecvError) -> Lost>;
 
 impl AsyncRuntime for Rt {
     type JoinError = Lost;
@@ -142,15 +118,15 @@ impl AsyncRuntime for Rt {
             // The receiver may be gone. The task runs in any case.
             let _ = done.send(future.await);
         }));
-        Joined(joined)
+        joined.map_err(|_| Lost)
     }
 
     fn sleep(duration: Duration) -> Sleep {
-        Sleep(Box::pin(clock::sleep(duration)))
+        Box::pin(clock::sleep(duration))
     }
 
     fn sleep_until(deadline: RtInstant) -> Sleep {
-        Sleep(Box::pin(clock::sleep_until(deadline.0)))
+        Box::pin(clock::sleep_until(deadline.0))
     }
 
     fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, future: F) -> Timeout<F> {

@@ -7,7 +7,7 @@ use crate::repair::queue::RepairQueue;
 use crate::storage::recent_entries::{Gap, RecentEntries, View};
 use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
-use crate::storage::writer::{Done, Queue, Request};
+use crate::storage::writer::{Queue, Request};
 use crate::types::{self, LogId, Payload, RaftEntry, TypeConfig, Vote};
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::entry::RaftEntry as _;
@@ -20,7 +20,6 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// How many repairs one read waits for.
 const REPAIRS_MAX: u32 = 3;
@@ -70,10 +69,7 @@ impl LogStore {
 
     /// Closes the newest segment if it contains the entry `index`. A failure stops the node.
     pub async fn close_segment(&self, index: u64) {
-        let (done, closed) = tokio::sync::oneshot::channel();
-        if self.send(Request::Close { index, done }).is_ok() {
-            drop(closed.await);
-        }
+        drop(self.queue.ask(|done| Request::Close { index, done }).await);
     }
 
     /// The newest checkpoint on the disk that is before all trim points and covers only applied, durable entries. A
@@ -112,23 +108,13 @@ impl LogStore {
     /// Makes the log start after `checkpoint`. The change is durable when this function returns.
     pub async fn install(&self, checkpoint: Checkpoint) -> io::Result<()> {
         let last = checkpoint.last;
-        self.ask_writer(|done| Request::Install { checkpoint, done }).await?;
+        self.queue.ask(|done| Request::Install { checkpoint, done }).await?;
         let mut recent = self.shared.recent();
         if let Some(last) = last {
             recent.install(last);
         }
         self.shared.publish(&recent);
         Ok(())
-    }
-
-    async fn ask_writer(&self, request: impl FnOnce(Done) -> Request) -> io::Result<()> {
-        let (done, answer) = oneshot::channel();
-        self.send(request(done))?;
-        answer.await.map_err(|_| ended())?
-    }
-
-    fn send(&self, request: Request) -> io::Result<()> {
-        self.queue.send(request).map_err(|_| ended())
     }
 
     async fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<RaftEntry>> {
@@ -210,10 +196,6 @@ impl LogStore {
     }
 }
 
-fn ended() -> io::Error {
-    io::Error::other("the log's writer has stopped")
-}
-
 fn reserved(entry: RaftEntry) -> Reserved {
     match entry.payload {
         Payload::Normal(proposal) => proposal.reserved,
@@ -241,7 +223,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.ask_writer(|done| Request::Vote { vote: *vote, done }).await?;
+        self.queue.ask(|done| Request::Vote { vote: *vote, done }).await?;
         *self.shared.vote.lock().expect("no holder panics") = Some(*vote);
         Ok(())
     }
@@ -252,7 +234,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let now = clock::now();
         self.shared.journal.note(committed.as_ref().map(types::entry_id), [(Action::Commit, now, now)]);
         match committed {
-            Some(committed) => self.send(Request::Committed { index: committed.index }),
+            Some(committed) => self.queue.send(Request::Committed { index: committed.index }),
             None => Ok(()),
         }
     }
@@ -279,7 +261,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
                             self.shared.measures.appended(first.id.index, last.id.index);
                         }
-                        return self.send(Request::Append { entries, reserved, epoch: recent.epoch(), flushed });
+                        return self.queue.send(Request::Append { entries, reserved, epoch: recent.epoch(), flushed });
                     }
                     Err(gap) => gap,
                 }
@@ -299,7 +281,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let committed = self.committed().map(|committed| committed.index);
             assert!(committed < Some(from), "the log is cut at index {from}, and committed up to {committed:?}");
             self.shared.publish(&recent);
-            self.send(Request::Truncate { from })?;
+            self.queue.send(Request::Truncate { from })?;
         }
         Ok(())
     }
@@ -312,7 +294,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Err(io::Error::other(format!("purge up to {upto}, after the log's end")));
         }
         recent.purge(upto);
-        self.send(Request::Purge { upto: upto.index })
+        self.queue.send(Request::Purge { upto: upto.index })
     }
 }
 

@@ -10,13 +10,6 @@ use openraft::storage::RaftLogStorage as _;
 use seedlog_log::EntryId;
 use seedlog_runtime::{select, watch};
 
-/// The result of the last purge.
-#[derive(Debug, Clone, Default)]
-pub struct Freed {
-    /// The node has freed what the commands before this index allow.
-    pub end: u64,
-}
-
 /// Purges after each deletion or relocation of records and after each new segment, until the node stops.
 pub async fn run(
     raft: Raft,
@@ -24,7 +17,7 @@ pub async fn run(
     snapshot: CurrentSnapshot,
     state: SharedState,
     progress: Progress,
-    freed: watch::Sender<Freed>,
+    freed: watch::Sender<u64>,
     segment_bytes_max: u64,
 ) {
     // The newest segment may take all the space of a small disk. Only a closed segment can go.
@@ -74,7 +67,7 @@ pub async fn run(
             }
         }
         (done, checked_index) = (applied.freeing_end(), index);
-        freed.send(Freed { end: done });
+        freed.send(done);
     }
 }
 

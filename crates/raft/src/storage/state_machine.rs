@@ -7,7 +7,7 @@ use crate::journal::Action;
 use crate::storage::applied::{Applied, Progress};
 use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
-use crate::types::{self, LogId, Response, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
@@ -90,7 +90,7 @@ impl StateMachine {
 
     /// Publishes the progress first, so that a caller with an answer can read its records. `began`: when the state
     /// machine got the entries.
-    fn answer(&mut self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Response)>, began: Instant) {
+    fn answer(&mut self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Outcome)>, began: Instant) {
         let applied = Applied::from(&*self.state());
         self.store.shared().journal.note(applied.last, [(Action::Apply, began, clock::now())]);
         self.progress.publish(applied, self.grown.drain(..));
@@ -102,7 +102,7 @@ impl StateMachine {
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = Checkpoint;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = CurrentSnapshot;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let state = self.state();
@@ -125,7 +125,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             last = Some(entry.id.index);
             if let Some(responder) = responder {
                 proposed_here = true;
-                answers.push((responder, Response { outcome }));
+                answers.push((responder, outcome));
             }
             applied += 1;
             if applied % PUBLISH_EVERY == 0 {
@@ -139,8 +139,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { current: self.current.clone() }
+    async fn get_snapshot_builder(&mut self) -> CurrentSnapshot {
+        self.current.clone()
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Checkpoint) -> io::Result<()> {
@@ -160,15 +160,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 /// The snapshot exists already: the trim that asks for it has chosen it.
-pub struct Builder {
-    current: CurrentSnapshot,
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for CurrentSnapshot {
     type SnapshotData = Checkpoint;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         // Before the first trim there is no snapshot. openraft treats the empty one as none.
-        types::snapshot_of(self.current.get().unwrap_or_default()).map_err(io::Error::other)
+        types::snapshot_of(self.get().unwrap_or_default()).map_err(io::Error::other)
     }
 }

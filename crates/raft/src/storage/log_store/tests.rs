@@ -34,7 +34,7 @@ fn open(disk: &SimDisk) -> (LogStore, StateMachine) {
         vote,
         shared: shared_log.clone(),
         disk_space: Arc::new(DiskSpace::new(shared, dir.to_owned(), 0)),
-        stop: Stop::new(),
+        stop: Stop::default(),
     });
     let start = opened.reader.first_checkpoint();
     let store = LogStore::new(shared_log, queue, opened.reader, RepairQueue::without_worker());

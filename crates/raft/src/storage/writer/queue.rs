@@ -56,10 +56,6 @@ pub enum Request {
     },
 }
 
-/// The writer has ended.
-#[derive(Debug)]
-pub struct Ended;
-
 #[derive(Clone)]
 pub struct Queue {
     pub(super) requests: mpsc::UnboundedSender<Request>,
@@ -69,8 +65,22 @@ pub struct Queue {
 impl Queue {
     /// # Errors
     /// If the writer has ended.
-    pub fn send(&self, request: Request) -> Result<(), Ended> {
+    pub fn send(&self, request: Request) -> io::Result<()> {
         self.shared.measures.queued.fetch_add(1, Ordering::Relaxed);
-        self.requests.send(request).map_err(|_| Ended)
+        self.requests.send(request).map_err(|_| ended())
     }
+
+    /// Sends the request and waits for its answer.
+    ///
+    /// # Errors
+    /// If the writer has failed or ended.
+    pub async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<io::Result<T>>) -> Request) -> io::Result<T> {
+        let (done, answer) = oneshot::channel();
+        self.send(request(done))?;
+        answer.await.map_err(|_| ended())?
+    }
+}
+
+fn ended() -> io::Error {
+    io::Error::other("the log's writer has stopped")
 }

@@ -36,7 +36,7 @@ impl World {
                 noted.lock().unwrap().push(format!("{} {name}", event.operation));
             }
         }));
-        let stop = Stop::new();
+        let stop = Stop::default();
         let queue = start(Parts {
             log: opened.writer,
             reader: opened.reader.clone(),

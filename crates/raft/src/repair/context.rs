@@ -1,0 +1,32 @@
+//! [`StartContext`]: the peers that a starting node may ask, and the progress of its repair.
+
+use super::counters::RepairCounters;
+use crate::peer::addresses::Addresses;
+use seedlog_log::{EntrySource, Identity};
+use seedlog_runtime::watch;
+use std::sync::Arc;
+
+/// What a starting node shares with its surroundings.
+#[derive(Clone, Default)]
+pub struct StartContext {
+    /// The addresses of the peers. Gossip updates them.
+    pub addresses: Addresses,
+    /// Whether gossip runs and may still report peers.
+    pub hears: bool,
+    /// Whether the node has ever been a member of its cluster.
+    pub was_member: bool,
+    /// The state of the start-up repair; `None` if there is none.
+    pub repairing: watch::Sender<Option<Repairing>>,
+    /// The counters, for the whole life of the node.
+    pub counters: RepairCounters,
+}
+
+/// The state of a start-up repair.
+#[derive(Clone)]
+pub struct Repairing {
+    /// For people: which entries are missing, and what the peers answered.
+    pub about: String,
+    pub(crate) me: Identity,
+    pub(crate) source: Arc<EntrySource>,
+    pub(crate) counters: RepairCounters,
+}
