@@ -176,9 +176,9 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
         Err(ChangeError::InProgress) => tracing::debug!(%change, "another change of the membership is under way"),
         // For example, this node no longer leads. The next decision tries again.
         Err(ref error) => {
-            let said = format!("could not {change}: {error}");
-            if said != failure.0 {
-                *failure = (said, 0);
+            let message = format!("could not {change}: {error}");
+            if message != failure.0 {
+                *failure = (message, 0);
             }
             failure.1 += 1;
             if failure.1 == WARN_AT {

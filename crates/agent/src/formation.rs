@@ -101,12 +101,12 @@ fn answer(seen: &Members, address: &str) -> String {
         return format!("cannot resolve: {error}");
     }
     // A name may resolve to several addresses.
-    let mut said: Vec<String> = contact.found.values().map(|found| said(seen, *found)).collect();
-    said.dedup();
-    if said.is_empty() { "not asked yet".to_owned() } else { said.join("; ") }
+    let mut answers: Vec<String> = contact.found.values().map(|found| describe(seen, *found)).collect();
+    answers.dedup();
+    if answers.is_empty() { "not asked yet".to_owned() } else { answers.join("; ") }
 }
 
-fn said(seen: &Members, found: Option<u64>) -> String {
+fn describe(seen: &Members, found: Option<u64>) -> String {
     match found {
         None => "no answer".to_owned(),
         Some(node_id) if node_id == seen.me.node_id => "this node itself".to_owned(),

@@ -10,8 +10,6 @@ mod error;
 mod formation;
 mod gossip_keys;
 mod gossip_view;
-#[cfg(feature = "http")]
-mod http;
 mod ids;
 mod listeners;
 mod membership;

@@ -29,7 +29,10 @@ impl Bound {
         let rpc = config.tls.iter().cloned().fold(rpc, Listener::with_tls);
         #[cfg(feature = "http")]
         let http = match config.http_addr {
-            Some(addr) => Some(crate::http::bind(addr, &config.http_hosts).await?),
+            Some(addr) => {
+                let http = seedlog_server::http::HttpListener::bind(addr, &config.http_hosts).await;
+                Some(http.map_err(|error| StartError::Listen { what: "HTTP", addr, error })?)
+            }
             None => None,
         };
         Ok(Bound {

@@ -72,13 +72,9 @@ pub async fn start(
             tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{http}; data in {dir}");
             Ok(Some(Started { identity, listeners, stopping, node, gossip, data_dir }))
         }
-        Ok(None) => {
+        not_started => {
             listeners.stop().await;
-            Ok(None)
-        }
-        Err(error) => {
-            listeners.stop().await;
-            Err(error)
+            not_started.map(|_| None)
         }
     }
 }
@@ -223,7 +219,7 @@ fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &
 /// [`StartError::Copied`].
 async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -> Result<Option<u128>, StartError> {
     let mut seen = gossip.members();
-    let mut said = String::new();
+    let mut logged = String::new();
     loop {
         let members = seen.borrow_and_update().clone();
         if let Some(gossip_addr) = members.copy {
@@ -234,12 +230,12 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
             Formation::Begin => return Ok(None),
             Formation::Join(cluster_id) => return Ok(Some(cluster_id)),
             Formation::Wait(what) => {
-                if what != said {
+                if what != logged {
                     tracing::info!("this node belongs to no cluster yet; it waits for {what}");
                 }
                 let asked = formation::asked(config, &members);
                 endpoints.set_starting_reason(format!("it belongs to no cluster and waits for {what}{asked}"));
-                said = what;
+                logged = what;
             }
         }
         select! {
