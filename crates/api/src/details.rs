@@ -1,10 +1,9 @@
 //! The error details of `google.rpc` that seedlog sends and reads. They are written by hand, since `tonic-types` does
 //! not work in the simulation.
 
-use bytes::Bytes;
 use prost::Message;
+use prost_types::{Any, Duration};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// google.rpc.Status
 #[derive(Clone, PartialEq, Message)]
@@ -15,15 +14,6 @@ pub struct RpcStatus {
     pub message: String,
     #[prost(message, repeated, tag = "3")]
     pub details: Vec<Any>,
-}
-
-/// google.protobuf.Any
-#[derive(Clone, PartialEq, Message)]
-pub struct Any {
-    #[prost(string, tag = "1")]
-    pub type_url: String,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub value: Bytes,
 }
 
 /// google.rpc.ErrorInfo: the error's fields, for programs.
@@ -50,22 +40,7 @@ pub struct LocalizedMessage {
 #[derive(Clone, PartialEq, Message)]
 pub struct RetryInfo {
     #[prost(message, optional, tag = "1")]
-    pub retry_delay: Option<ProtoDuration>,
-}
-
-/// google.protobuf.Duration
-#[derive(Clone, PartialEq, Message)]
-pub struct ProtoDuration {
-    #[prost(int64, tag = "1")]
-    pub seconds: i64,
-    #[prost(int32, tag = "2")]
-    pub nanos: i32,
-}
-
-impl From<Duration> for ProtoDuration {
-    fn from(duration: Duration) -> Self {
-        ProtoDuration { seconds: duration.as_secs() as i64, nanos: duration.subsec_nanos() as i32 }
-    }
+    pub retry_delay: Option<Duration>,
 }
 
 /// A message that travels in a `google.protobuf.Any`.
@@ -73,12 +48,12 @@ pub trait Detail: Message + Default {
     const TYPE_URL: &'static str;
 
     fn pack(&self) -> Any {
-        Any { type_url: Self::TYPE_URL.to_owned(), value: self.encode_to_vec().into() }
+        Any { type_url: Self::TYPE_URL.to_owned(), value: self.encode_to_vec() }
     }
 
     fn find(details: &[Any]) -> Option<Self> {
         let any = details.iter().find(|any| any.type_url == Self::TYPE_URL)?;
-        Self::decode(any.value.clone()).ok()
+        Self::decode(&any.value[..]).ok()
     }
 }
 

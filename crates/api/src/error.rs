@@ -2,16 +2,16 @@
 //! with the tables in docs/clients.md.
 
 use crate::declare::{Fact, Field, errors};
-use crate::details::{Any, Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
+use crate::details::{Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
 use crate::v1::StreamError;
 use bytes::Bytes;
 use prost::Message;
+use prost_types::Duration;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tonic::{Code, Status};
 
 /// When a client should try again after [`ApiError::NoLeader`]: about the time of an election.
-const RETRY_AFTER: Duration = Duration::from_millis(500);
+const RETRY_AFTER: Duration = Duration { seconds: 0, nanos: 500_000_000 };
 
 errors! {
     #[error("offset {asked} is out of range: {}", valid_offsets(*first, *next))]
@@ -167,7 +167,7 @@ impl ApiError {
 
     /// The details of the error: a serialized google.rpc.Status.
     fn details(&self) -> Bytes {
-        let mut details: Vec<Any> = vec![self.info().pack()];
+        let mut details = vec![self.info().pack()];
         match self {
             ApiError::OffsetOutOfRange { .. } => {
                 details.push(LocalizedMessage { locale: "en-US".to_owned(), message: self.to_string() }.pack());
@@ -178,7 +178,7 @@ impl ApiError {
             | ApiError::Starting { .. }
             | ApiError::BeingRepaired { .. }
             | ApiError::ShuttingDown => {
-                details.push(RetryInfo { retry_delay: Some(RETRY_AFTER.into()) }.pack());
+                details.push(RetryInfo { retry_delay: Some(RETRY_AFTER) }.pack());
             }
             _ => {}
         }
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(ApiError::from_status(&Status::with_details(Code::Unavailable, "", "\u{ff}garbage".into())), None);
     }
 
-    fn details(error: ApiError) -> Vec<Any> {
+    fn details(error: ApiError) -> Vec<prost_types::Any> {
         RpcStatus::decode(Status::from(error).details()).unwrap().details
     }
 
@@ -257,8 +257,8 @@ mod tests {
     #[test]
     fn only_errors_that_mean_not_written_say_when_to_try_again() {
         let delay = |error| RetryInfo::find(&details(error)).map(|info| info.retry_delay.unwrap());
-        assert_eq!(delay(ApiError::NoLeader), Some(RETRY_AFTER.into()));
-        assert_eq!(delay(ApiError::ShuttingDown), Some(RETRY_AFTER.into()));
+        assert_eq!(delay(ApiError::NoLeader), Some(RETRY_AFTER));
+        assert_eq!(delay(ApiError::ShuttingDown), Some(RETRY_AFTER));
         assert_eq!(delay(ApiError::OutcomeUnknown), None);
     }
 
