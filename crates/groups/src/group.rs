@@ -69,14 +69,14 @@ impl<R> Group<R> {
     ///
     /// # Errors
     /// If the member must join.
-    fn hear(&mut self, id: &str, instance_id: Option<&str>, generation: i32, now: Duration) -> Result<(), BadGroup> {
+    fn renew(&mut self, id: &str, instance_id: Option<&str>, generation: i32, now: Duration) -> Result<(), BadGroup> {
         self.check_member(id, instance_id)?;
         let (given, current) = (generation.cast_unsigned(), self.stored.number);
         if given != current {
             return Err(BadGroup::Generation { given, current });
         }
         let session = self.sessions.get_mut(id).ok_or(BadGroup::UnknownMember)?;
-        session.heard = now;
+        session.last_seen = now;
         if self.is_rebalancing || session.joining.is_some() { Err(BadGroup::Rebalancing) } else { Ok(()) }
     }
 
@@ -85,8 +85,8 @@ impl<R> Group<R> {
         if request.member_id.is_empty() && self.is_rebalancing {
             return ErrorCode::REBALANCE_IN_PROGRESS;
         }
-        let heard = self.hear(&request.member_id, request.instance_id.as_deref(), request.generation, now);
-        heard.map_or_else(code_of, |()| ErrorCode::NONE)
+        let renewed = self.renew(&request.member_id, request.instance_id.as_deref(), request.generation, now);
+        renewed.map_or_else(code_of, |()| ErrorCode::NONE)
     }
 
     /// The request waits until the log has the assignments. A member gets its assignment even if the next rebalance has
@@ -94,7 +94,7 @@ impl<R> Group<R> {
     pub fn sync(&mut self, request: SyncGroupRequest, reply: R, context: &mut Context<'_, R>) {
         let SyncGroupRequest { generation, member_id, instance_id, assignments, .. } = request;
         let is_assigned = self.stored.is_assigned && self.stored.member(&member_id).is_some();
-        match self.hear(&member_id, instance_id.as_deref(), generation, context.now) {
+        match self.renew(&member_id, instance_id.as_deref(), generation, context.now) {
             Err(BadGroup::Rebalancing) if is_assigned => {}
             Err(refusal) => return context.answer(Some(reply), || Response::sync_error(code_of(refusal))),
             Ok(()) => {}

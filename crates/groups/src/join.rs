@@ -68,7 +68,8 @@ impl<R> Group<R> {
             ..GroupMember::default()
         };
         let is_restarted = is_new && member.instance_id.is_some();
-        let session = Session { member, subscriptions, heard: context.now, joining: None, syncing: None, is_restarted };
+        let session =
+            Session { member, subscriptions, last_seen: context.now, joining: None, syncing: None, is_restarted };
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, context).map_err(refused)?;
         // The group adds the member at its second join, so a lost first response leaves no member without a client.

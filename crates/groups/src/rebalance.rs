@@ -48,7 +48,7 @@ impl<R> Group<R> {
         if !self.is_rebalancing && self.needs_rebalance(context.topics) {
             (self.is_rebalancing, self.waits_since) = (true, context.now);
             for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
-                session.heard = context.now;
+                session.last_seen = context.now;
                 context.answer(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
             }
         }
@@ -127,7 +127,7 @@ impl<R> Group<R> {
         for session in self.sessions.values_mut().filter(|it| it.syncing.is_some() && self.stored.is_assigned) {
             let Some(member) = self.stored.member(&session.member.id) else { continue };
             let assignment = Bytes::copy_from_slice(&member.assignment);
-            session.heard = context.now;
+            session.last_seen = context.now;
             context.answer(session.syncing.take(), || {
                 Response::Sync(SyncGroupResponse { assignment, ..Default::default() })
             });
@@ -140,7 +140,7 @@ impl<R> Group<R> {
         for session in self.sessions.values_mut() {
             let Some(member) = stored.member(&session.member.id) else { continue };
             if session.joining.is_some() {
-                session.heard = context.now;
+                session.last_seen = context.now;
             }
             context.answer(session.joining.take(), || Response::Join(joined(&stored, member)));
         }

@@ -11,7 +11,7 @@ pub(crate) struct Session<R> {
     /// One for each protocol of the member.
     pub subscriptions: Vec<Bytes>,
     /// When the last request came or was answered.
-    pub heard: Duration,
+    pub last_seen: Duration,
     /// The requests that wait.
     pub joining: Option<R>,
     pub syncing: Option<R>,
@@ -24,13 +24,13 @@ impl<R> Session<R> {
     pub fn of(stored: &GroupMember, now: Duration) -> Session<R> {
         let subscriptions = vec![Bytes::copy_from_slice(&stored.subscription); stored.protocols.len()];
         let member = GroupMember { subscription: Vec::new(), assignment: Vec::new(), ..stored.clone() };
-        Session { member, subscriptions, heard: now, joining: None, syncing: None, is_restarted: false }
+        Session { member, subscriptions, last_seen: now, joining: None, syncing: None, is_restarted: false }
     }
 
     /// A member cannot send heartbeats while its request waits.
     pub fn has_expired(&self, now: Duration) -> bool {
         let timeout = Duration::from_millis(self.member.session_timeout_ms.into());
-        self.joining.is_none() && self.syncing.is_none() && now >= self.heard + timeout
+        self.joining.is_none() && self.syncing.is_none() && now >= self.last_seen + timeout
     }
 
     pub fn supports(&self, protocol: &str) -> bool {
