@@ -1,6 +1,6 @@
 //! Calls that administrate the nodes and the cluster.
 
-use crate::client::{Admin, Client};
+use crate::client::Client;
 use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
@@ -51,8 +51,8 @@ impl Client {
     /// [`ApiError::ChangeInProgress`](crate::ApiError::ChangeInProgress): the cluster is unchanged. If
     /// [`Error::outcome`] is unknown, the node may be removed.
     pub async fn remove_server(&self, id: &str) -> Result<(), Error> {
-        let call = |mut admin: Admin, request| async move { admin.remove_server(request).await };
-        self.administer(RemoveServerRequest { id: id.to_owned() }, call).await.map(|_| ())
+        let call = |request| async { self.admin.clone().remove_server(request).await };
+        self.unary(RemoveServerRequest { id: id.to_owned() }, call).await.map(|_| ())
     }
 
     /// Makes the node `new_id` a voter and removes the voter `old_id` from the cluster, in one change.
@@ -61,9 +61,9 @@ impl Client {
     /// Those of [`Client::remove_server`], and [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) with the
     /// reason.
     pub async fn replace_server(&self, old_id: &str, new_id: &str) -> Result<(), Error> {
-        let call = |mut admin: Admin, request| async move { admin.replace_server(request).await };
+        let call = |request| async { self.admin.clone().replace_server(request).await };
         let request = ReplaceServerRequest { old_id: old_id.to_owned(), new_id: new_id.to_owned() };
-        self.administer(request, call).await.map(|_| ())
+        self.unary(request, call).await.map(|_| ())
     }
 
     /// Raises the feature level of the cluster to the newest one that a member supports, and returns it. After that, no
@@ -73,12 +73,12 @@ impl Client {
     /// [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) with the members that do not support this level. If
     /// [`Error::outcome`] is unknown, the level may be raised. It is safe to repeat the call.
     pub async fn raise_feature_level(&self) -> Result<u32, Error> {
-        let call = |mut admin: Admin, request| async move { admin.raise_feature_level(request).await };
-        Ok(self.administer(RaiseFeatureLevelRequest {}, call).await?.feature_level)
+        let call = |request| async { self.admin.clone().raise_feature_level(request).await };
+        Ok(self.unary(RaiseFeatureLevelRequest {}, call).await?.feature_level)
     }
 
     /// Makes the node `id` the leader, or without an id the voter with the longest log. Returns the id of the new
-    /// leader, if the asked server already knows it.
+    /// leader, if the asked node already knows it.
     ///
     /// # Errors
     /// [`ApiError::UnknownServer`](crate::ApiError::UnknownServer),
@@ -86,8 +86,8 @@ impl Client {
     /// the node may lead.
     pub async fn transfer_leader(&self, id: Option<&str>) -> Result<Option<String>, Error> {
         let request = TransferLeaderRequest { id: id.unwrap_or_default().to_owned() };
-        let call = |mut admin: Admin, request| async move { admin.transfer_leader(request).await };
-        let answer = self.administer(request, call).await?;
+        let call = |request| async { self.admin.clone().transfer_leader(request).await };
+        let answer = self.unary(request, call).await?;
         Ok(Some(answer.id).filter(|id| !id.is_empty()))
     }
 
@@ -97,8 +97,8 @@ impl Client {
     /// # Errors
     /// [`ApiError::Malformed`](crate::ApiError::Malformed) names the wrong level: nothing has changed.
     pub async fn set_log_levels(&self, levels: &[String]) -> Result<String, Error> {
-        let call = |mut admin: Admin, request| async move { admin.set_log_levels(request).await };
-        Ok(self.administer(SetLogLevelsRequest { levels: levels.to_vec() }, call).await?.filter)
+        let call = |request| async { self.admin.clone().set_log_levels(request).await };
+        Ok(self.unary(SetLogLevelsRequest { levels: levels.to_vec() }, call).await?.filter)
     }
 
     /// Returns what the node finds wrong with its settings, its files and its machine; with `details` also its newest
@@ -107,7 +107,7 @@ impl Client {
     /// # Errors
     /// Any [`Error`]. The call changes nothing.
     pub async fn diagnose(&self, with_details: bool) -> Result<DiagnoseResponse, Error> {
-        let call = |mut admin: Admin, request| async move { admin.diagnose(request).await };
-        self.administer(DiagnoseRequest { with_details }, call).await
+        let call = |request| async { self.admin.clone().diagnose(request).await };
+        self.unary(DiagnoseRequest { with_details }, call).await
     }
 }

@@ -26,15 +26,12 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-pub(crate) type Admin = AdminClient<Channel>;
-pub(crate) type Groups = GroupServiceClient<Channel>;
-
 /// A client of one node. Clones share its connection.
 #[derive(Debug, Clone)]
 pub struct Client {
     log: LogClient<Channel>,
-    pub(crate) admin: Admin,
-    groups: Groups,
+    pub(crate) admin: AdminClient<Channel>,
+    pub(crate) groups: GroupServiceClient<Channel>,
     pub(crate) options: Options,
     pub(crate) target: Target,
     /// Notified when an answer mentions that another node leads.
@@ -76,21 +73,13 @@ impl Start {
     }
 
     pub(crate) fn request(self) -> ConsumeRequest {
-        let mut request = ConsumeRequest::default();
-        let start = match self {
-            Start::Offset(offset) => {
-                request.offset = offset;
-                v1::Start::Offset
-            }
-            Start::Earliest => v1::Start::Earliest,
-            Start::Latest => v1::Start::Latest,
-            Start::Time(ms) => {
-                request.start_time_ms = ms;
-                v1::Start::Time
-            }
-        };
-        request.start = start as i32;
-        request
+        let at = |start: v1::Start| ConsumeRequest { start: start.into(), ..ConsumeRequest::default() };
+        match self {
+            Start::Offset(offset) => ConsumeRequest { offset, ..at(v1::Start::Offset) },
+            Start::Earliest => at(v1::Start::Earliest),
+            Start::Latest => at(v1::Start::Latest),
+            Start::Time(start_time_ms) => ConsumeRequest { start_time_ms, ..at(v1::Start::Time) },
+        }
     }
 }
 
@@ -108,7 +97,7 @@ impl Client {
     pub fn connect_with(address: &str, options: Options) -> Result<Client, BadAddress> {
         let channel = options.dialer.channel(address)?;
         let admin = AdminClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let groups = Groups::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let groups = GroupServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let log = LogClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -217,20 +206,15 @@ impl Client {
     /// # Errors
     /// Any [`Error`]. It is safe to repeat the call.
     pub async fn register_producer(&self) -> Result<u64, Error> {
-        let (mut log, deadline) = (self.log.clone(), self.options.response_timeout);
-        let answer =
-            with_timeout(deadline, log.register_producer(self.timed(wire(RegisterProducerRequest {})?, deadline)))
-                .await?;
-        Ok(wire(answer)?.producer_id)
+        let call = |request| async { self.log.clone().register_producer(request).await };
+        Ok(self.unary(RegisterProducerRequest {}, call).await?.producer_id)
     }
 
     /// Reads the record at `offset`.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
-        let request = wire(self.target.consume(Start::Offset(offset).request()))?;
-        let mut log = self.log.clone();
-        let deadline = self.options.response_timeout;
-        let answer = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
-        wire(answer)?.record.ok_or(Error::BadAnswer { what: "no record in the answer to a consume" })
+        let request = self.target.consume(Start::Offset(offset).request());
+        let answer = self.unary(request, |request| async { self.log.clone().consume(request).await }).await?;
+        answer.record.ok_or(Error::BadAnswer { what: "no record in the answer to a consume" })
     }
 
     /// Reads one or more records.
@@ -277,12 +261,10 @@ impl Client {
     /// request; the results then end after the last answer.
     pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
         let mut log = self.log.clone();
-        let (sender, requests, results) =
-            produce_stream::requests(&self.options, self.target.clone(), self.trace.clone());
-        let answers =
-            with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests))))
-                .await?;
-        Ok((sender, results.answered_by(answers)))
+        let call = |requests| async move {
+            with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await
+        };
+        produce_stream::open(&self.options, self.target.clone(), self.trace.clone(), call).await
     }
 
     /// The nodes of the cluster, as this node knows them.
@@ -303,34 +285,9 @@ impl Client {
         };
         Ok(wire(with_timeout(deadline, answer).await?)?)
     }
-}
 
-impl Client {
-    /// Makes a call of the `Admin` service, with the client's deadline.
-    pub(crate) async fn administer<Q: Message + Default, A: Message + Default, F>(
-        &self,
-        request: Q,
-        call: impl FnOnce(Admin, Request<Q>) -> F,
-    ) -> Result<A, Error>
-    where
-        F: Future<Output = Result<Response<A>, Status>>,
-    {
-        self.unary(request, |request| call(self.admin.clone(), request)).await
-    }
-
-    /// Makes a call of the `GroupService`, with the client's deadline.
-    pub(crate) async fn for_groups<Q: Message + Default, A: Message + Default, F>(
-        &self,
-        request: Q,
-        call: impl FnOnce(Groups, Request<Q>) -> F,
-    ) -> Result<A, Error>
-    where
-        F: Future<Output = Result<Response<A>, Status>>,
-    {
-        self.unary(request, |request| call(self.groups.clone(), request)).await
-    }
-
-    async fn unary<Q: Message + Default, A: Message + Default, F>(
+    /// Makes a call with one request and one answer, with the client's deadline.
+    pub(crate) async fn unary<Q: Message + Default, A: Message + Default, F>(
         &self,
         request: Q,
         call: impl FnOnce(Request<Q>) -> F,

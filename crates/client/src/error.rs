@@ -11,7 +11,7 @@ pub enum Error {
     /// An error of the node, with its details.
     #[error(transparent)]
     Server(ApiError),
-    /// A status without details: from the connection, a proxy, or a newer server.
+    /// A status without details: from the connection, a proxy, or a newer node.
     #[error("{}{}", .code.description(), if .message.is_empty() { String::new() } else { format!(": {}", .message) })]
     Status { code: Code, message: String },
     #[error("the connection broke before the answer; the node may have done what was asked")]

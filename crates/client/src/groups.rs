@@ -1,6 +1,6 @@
 //! Calls that read and change consumer groups. [`Consumer`](crate::Consumer) is a member of one.
 
-use crate::client::{Client, Groups};
+use crate::client::Client;
 use crate::error::Error;
 use crate::target::Target;
 use seedlog_api::v1::{
@@ -16,8 +16,8 @@ impl Client {
     pub async fn committed(&self, group: &str) -> Result<GroupTopic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
         let request = GetOffsetsRequest { group: group.to_owned(), topic: Some(topic), topic_id };
-        let call = |mut groups: Groups, request| async move { groups.get_offsets(request).await };
-        self.for_groups(request, call).await?.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
+        let call = |request| async { self.groups.clone().get_offsets(request).await };
+        self.unary(request, call).await?.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
     }
 
     /// Commits offsets of the topic for a reader that is no member: all or none. Each is the offset of the next record
@@ -33,8 +33,8 @@ impl Client {
 
     /// Like [`Client::commit`], with all fields of the request.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
-        let call = |mut groups: Groups, request| async move { groups.commit_offsets(request).await };
-        self.for_groups(request, call).await.map(|_| ())
+        let call = |request| async { self.groups.clone().commit_offsets(request).await };
+        self.unary(request, call).await.map(|_| ())
     }
 
     /// Returns the groups that the caller may use, by name.
@@ -45,8 +45,8 @@ impl Client {
         let mut all: Vec<Group> = Vec::new();
         loop {
             let after = all.last().map(|last| last.name.clone()).unwrap_or_default();
-            let call = |mut groups: Groups, request| async move { groups.list_groups(request).await };
-            let page = self.for_groups(ListGroupsRequest { after }, call).await?;
+            let call = |request| async { self.groups.clone().list_groups(request).await };
+            let page = self.unary(ListGroupsRequest { after }, call).await?;
             let has_more = page.has_more && !page.groups.is_empty();
             all.extend(page.groups);
             if !has_more {
@@ -60,8 +60,8 @@ impl Client {
     /// # Errors
     /// [`ApiError::UnknownGroup`](crate::ApiError::UnknownGroup) if the group does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<Group, Error> {
-        let call = |mut groups: Groups, request| async move { groups.describe_group(request).await };
-        let described = self.for_groups(DescribeGroupRequest { group: group.to_owned() }, call).await?;
+        let call = |request| async { self.groups.clone().describe_group(request).await };
+        let described = self.unary(DescribeGroupRequest { group: group.to_owned() }, call).await?;
         described.group.ok_or(Error::BadAnswer { what: "no group" })
     }
 
@@ -70,10 +70,9 @@ impl Client {
     /// # Errors
     /// [`ApiError::GroupRefused`](crate::ApiError::GroupRefused) while the group has members.
     pub async fn delete_group(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
-        let call = |mut groups: Groups, request| async move { groups.delete_group(request).await };
-        self.for_groups(DeleteGroupRequest { group: group.to_owned(), topic: topic.map(str::to_owned) }, call)
-            .await
-            .map(|_| ())
+        let call = |request| async { self.groups.clone().delete_group(request).await };
+        let request = DeleteGroupRequest { group: group.to_owned(), topic: topic.map(str::to_owned) };
+        self.unary(request, call).await.map(|_| ())
     }
 }
 

@@ -54,45 +54,31 @@ pub struct ProduceResults {
 
 type Received = Result<Option<ProduceResponse>, Status>;
 
-/// Prepares a stream: the sender, the requests for the transport, and the part that becomes [`ProduceResults`].
-pub(crate) fn requests(
+/// Opens a stream. `call` gives the requests to the transport, and returns the answers.
+pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, Error>>>(
     options: &Options,
     target: Target,
     trace: Option<Context>,
-) -> (ProduceSender, ReceiverStream<ProduceRequest>, Unanswered) {
+    call: impl FnOnce(ReceiverStream<ProduceRequest>) -> F,
+) -> Result<(ProduceSender, ProduceResults), Error> {
     let in_flight_max = u32::try_from(options.in_flight_max.max(1)).unwrap_or(u32::MAX);
     // The channel has space for all requests in flight, so that the transport can write several to the socket at once.
     let (requests, requested) = mpsc::channel(in_flight_max as usize);
     let (sent, sent_in_order) = mpsc::unbounded_channel();
     let window = Arc::new(Semaphore::new(in_flight_max as usize));
-    let unanswered =
-        Unanswered { sent: sent_in_order, window: window.clone(), response_timeout: options.response_timeout };
-    let (continue_on_error, trace) = (options.continue_on_error, trace.map(|span| (span, TRACED_MAX)));
-    let sender =
-        ProduceSender { requests, sent, window, continue_on_error, compression: options.compression, target, trace };
-    (sender, ReceiverStream::new(requested), unanswered)
-}
-
-pub(crate) struct Unanswered {
-    sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
-    window: Arc<Semaphore>,
-    response_timeout: Duration,
-}
-
-impl Unanswered {
-    pub fn answered_by(self, answers: Streaming<ProduceResponse>) -> ProduceResults {
-        let Unanswered { sent, window, response_timeout } = self;
-        ProduceResults {
-            answers,
-            sent,
-            window,
-            response_timeout,
-            awaited: None,
-            early: None,
-            failed: None,
-            ended_idle: None,
-        }
-    }
+    let Options { response_timeout, continue_on_error, compression, .. } = *options;
+    let results = ProduceResults {
+        answers: call(ReceiverStream::new(requested)).await?,
+        sent: sent_in_order,
+        window: window.clone(),
+        response_timeout,
+        awaited: None,
+        early: None,
+        failed: None,
+        ended_idle: None,
+    };
+    let trace = trace.map(|span| (span, TRACED_MAX));
+    Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, trace }, results))
 }
 
 impl ProduceSender {

@@ -1,6 +1,6 @@
 //! Calls that describe and change topics.
 
-use crate::client::{Admin, Client};
+use crate::client::Client;
 use crate::error::Error;
 use crate::target::Target;
 use seedlog_api::v1::{
@@ -15,8 +15,8 @@ impl Client {
     /// [`ApiError::TopicExists`](crate::ApiError::TopicExists), and those of [`Client::set_topic`].
     pub async fn create_topic(&self, settings: TopicChange) -> Result<Topic, Error> {
         let request = CreateTopicRequest { topic: self.target.topic.clone(), settings: Some(settings) };
-        let call = |mut admin: Admin, request| async move { admin.create_topic(request).await };
-        present(self.administer(request, call).await?.topic)
+        let call = |request| async { self.admin.clone().create_topic(request).await };
+        present(self.unary(request, call).await?.topic)
     }
 
     /// Changes all settings that `change` names, or none. Returns the topic after the change.
@@ -27,8 +27,8 @@ impl Client {
     /// the log may have made the change.
     pub async fn set_topic(&self, change: TopicChange) -> Result<Topic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
-        let call = |mut admin: Admin, request| async move { admin.set_topic(request).await };
-        present(self.administer(SetTopicRequest { topic, topic_id, change: Some(change) }, call).await?.topic)
+        let call = |request| async { self.admin.clone().set_topic(request).await };
+        present(self.unary(SetTopicRequest { topic, topic_id, change: Some(change) }, call).await?.topic)
     }
 
     /// Deletes the topic with all its records. Returns the topic as it was.
@@ -38,8 +38,8 @@ impl Client {
     /// call.
     pub async fn delete_topic(&self) -> Result<Topic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
-        let call = |mut admin: Admin, request| async move { admin.delete_topic(request).await };
-        present(self.administer(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
+        let call = |request| async { self.admin.clone().delete_topic(request).await };
+        present(self.unary(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
     }
 
     /// Deletes the records of the partition before `first_offset`. Returns the new first offset.
@@ -49,8 +49,8 @@ impl Client {
     /// If [`Error::outcome`] is unknown, the records may be deleted.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, Error> {
         let Target { topic, topic_id, partition } = self.target.clone();
-        let call = |mut admin: Admin, request| async move { admin.trim(request).await };
-        Ok(self.administer(TrimRequest { topic, topic_id, partition, first_offset }, call).await?.first_offset)
+        let call = |request| async { self.admin.clone().trim(request).await };
+        Ok(self.unary(TrimRequest { topic, topic_id, partition, first_offset }, call).await?.first_offset)
     }
 
     /// Moves the end of a mirrored partition forward to `offset`, and deletes all its records.
@@ -65,10 +65,9 @@ impl Client {
         fencing_token: Option<u64>,
     ) -> Result<(), Error> {
         let Target { topic, topic_id, partition } = self.target.clone();
-        let call = |mut admin: Admin, request| async move { admin.continue_at(request).await };
-        self.administer(ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token }, call)
-            .await
-            .map(|_| ())
+        let call = |request| async { self.admin.clone().continue_at(request).await };
+        let request = ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token };
+        self.unary(request, call).await.map(|_| ())
     }
 
     /// Returns the topics that the caller may use.
@@ -76,8 +75,8 @@ impl Client {
     /// # Errors
     /// Any [`Error`]. The call changes nothing.
     pub async fn list_topics(&self) -> Result<ListTopicsResponse, Error> {
-        let call = |mut admin: Admin, request| async move { admin.list_topics(request).await };
-        self.administer(ListTopicsRequest {}, call).await
+        let call = |request| async { self.admin.clone().list_topics(request).await };
+        self.unary(ListTopicsRequest {}, call).await
     }
 
     /// Returns the id, the partitions and the settings of the topic.
@@ -104,8 +103,8 @@ impl Client {
 
     async fn described(&self, producer_id: u64, for_produce: bool) -> Result<DescribeTopicResponse, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
-        let call = |mut admin: Admin, request| async move { admin.describe_topic(request).await };
-        self.administer(DescribeTopicRequest { topic, topic_id, producer_id, for_produce }, call).await
+        let call = |request| async { self.admin.clone().describe_topic(request).await };
+        self.unary(DescribeTopicRequest { topic, topic_id, producer_id, for_produce }, call).await
     }
 }
 

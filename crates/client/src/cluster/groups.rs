@@ -35,12 +35,12 @@ impl Cluster {
 
     /// Like [`Client::list_groups`], with further tries after a failure of a node.
     pub async fn list_groups(&self) -> Result<Vec<Group>, Error> {
-        self.read(|client: Client| async move { client.list_groups().await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.list_groups().await }).await
     }
 
     /// Like [`Client::describe_group`], with further tries after a failure of a node.
     pub async fn describe_group(&self, group: &str) -> Result<Group, Error> {
-        self.read(|client: Client| async move { client.describe_group(group).await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.describe_group(group).await }).await
     }
 
     /// Like [`Client::delete_group`]. A try with an unknown outcome is not repeated.

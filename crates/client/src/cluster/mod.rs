@@ -193,7 +193,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::out_of_range`] returns the valid offsets if `offset` is not one of them.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
-        self.read(|client| async move { client.consume(offset).await }, Duration::ZERO).await
+        self.read(|client| async move { client.consume(offset).await }).await
     }
 
     /// Reads one or more records.
@@ -201,7 +201,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
-        self.read(|client| async move { client.fetch(fetch).await }, fetch.wait).await
+        self.ask(|client| async move { client.fetch(fetch).await }, fetch.wait, false).await
     }
 
     /// The offset that the next record will get.
@@ -239,12 +239,12 @@ impl Cluster {
         Producer::start(self.resolver.clone(), self.target.clone(), self.trace.clone(), options)
     }
 
-    /// The nodes of the cluster, and the non-members that the asked server knows by gossip.
+    /// The nodes of the cluster, and the non-members that the asked node knows by gossip.
     ///
     /// # Errors
     /// If no node answers.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
-        self.read(|client| async move { client.members().await }, Duration::ZERO).await
+        self.read(|client| async move { client.members().await }).await
     }
 
     pub(crate) fn id(&self) -> Option<String> {
@@ -277,11 +277,11 @@ impl Cluster {
         self.resolver.noted(&address, call(self.bound(client)).await)
     }
 
-    async fn read<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration) -> Result<T, Error>
+    async fn read<T, F>(&self, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.ask(call, wait, false).await
+        self.ask(call, Duration::ZERO, false).await
     }
 
     /// Repeats a call that does no harm twice. `at_leader`: the leader gets the first try, and otherwise a follower.

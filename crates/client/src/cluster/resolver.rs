@@ -238,7 +238,7 @@ impl Shared {
             return Ok(client.clone());
         }
         let ClusterOptions { try_max, tail_records_max, .. } = self.options;
-        // The server's certificate is for the name of the seed, and not for the address to which this name resolves.
+        // The node's certificate is for the name of the seed, and not for the address to which this name resolves.
         let seed = known.resolved.iter().find(|(resolved, _)| resolved == address);
         let dialer = self.options.dialer.clone();
         let options = Options {

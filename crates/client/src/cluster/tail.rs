@@ -48,7 +48,7 @@ struct Stream {
     address: String,
     records: Tail,
     /// When the last record came, or when another node last confirmed that there is no new record.
-    heard: Instant,
+    last_seen: Instant,
 }
 
 impl ClusterTail {
@@ -124,17 +124,17 @@ impl ClusterTail {
             let idle_timeout = self.cluster.options.idle_timeout;
             let stream = self.stream.insert(stream);
             // The caller may drop this future earlier. Then the next call continues to count.
-            let silence = stream.heard + idle_timeout - clock::now();
+            let silence = stream.last_seen + idle_timeout - clock::now();
             match clock::timeout(silence, stream.records.next()).await {
                 Ok(Some(Ok(record))) => {
-                    stream.heard = clock::now();
+                    stream.last_seen = clock::now();
                     return self.in_turn(record);
                 }
                 Ok(Some(Err(error))) => return Err(error),
                 Ok(None) => return Err(Error::StreamBroken { why: "the node has ended the stream".to_owned() }),
                 Err(_) => {
                     Box::pin(self.check_silence(idle_timeout)).await?;
-                    self.stream.iter_mut().for_each(|stream| stream.heard = clock::now());
+                    self.stream.iter_mut().for_each(|stream| stream.last_seen = clock::now());
                 }
             }
             // The silence was no failure, so the next failure has the full time for its tries.
@@ -168,7 +168,7 @@ impl ClusterTail {
         match tries.with_timeout(opening).await {
             Ok(records) => {
                 self.cluster.resolver.answered(&picked.address);
-                Ok(Stream { address: picked.address, records, heard: clock::now() })
+                Ok(Stream { address: picked.address, records, last_seen: clock::now() })
             }
             Err(error) => {
                 if error.is_passing() {

@@ -219,7 +219,7 @@ impl TopicTail {
                     client.fetch_batches(fetch).await
                 }
             };
-            let reading = Task::spawn(async move { (cluster.read(read, wait).await, clock::now()) });
+            let reading = Task::spawn(async move { (cluster.ask(read, wait, false).await, clock::now()) });
             self.reads.push_back((partition, reading));
         }
     }

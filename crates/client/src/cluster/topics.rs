@@ -9,17 +9,17 @@ use std::time::Duration;
 impl Cluster {
     /// Like [`Client::list_topics`], with further tries after a failure of a node.
     pub async fn list_topics(&self) -> Result<ListTopicsResponse, Error> {
-        self.read(|client: Client| async move { client.list_topics().await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.list_topics().await }).await
     }
 
     /// Like [`Client::info`], with further tries after a failure of a node.
     pub async fn info(&self) -> Result<Topic, Error> {
-        self.read(|client: Client| async move { client.info().await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.info().await }).await
     }
 
     /// Like [`Client::describe`], with further tries after a failure of a node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
-        self.read(|client: Client| async move { client.describe().await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.describe().await }).await
     }
 
     /// Like [`Client::describe_for_produce`], with further tries after a failure of a node.
@@ -30,7 +30,7 @@ impl Cluster {
 
     /// Like [`Client::register_producer`], with further tries after a failure of a node.
     pub async fn register_producer(&self) -> Result<u64, Error> {
-        self.read(|client: Client| async move { client.register_producer().await }, Duration::ZERO).await
+        self.read(|client: Client| async move { client.register_producer().await }).await
     }
 
     /// Like [`Client::create_topic`]. A try with an unknown outcome is not repeated.
@@ -62,10 +62,7 @@ impl Cluster {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
     ) -> Result<(), Error> {
-        self.write(
-            |client: Client| async move { client.continue_at(offset, expected_offset, fencing_token).await },
-            false,
-        )
-        .await
+        let call = |client: Client| async move { client.continue_at(offset, expected_offset, fencing_token).await };
+        self.write(call, false).await
     }
 }

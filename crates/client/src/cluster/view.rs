@@ -12,7 +12,7 @@ pub(crate) struct View {
     pub leader: Option<String>,
     /// The other members, voters and learners, in the order of their ids.
     pub others: Vec<String>,
-    /// How far the answering server had applied the log. Of two answers with the same leader, the higher index is
+    /// How far the answering node had applied the log. Of two answers with the same leader, the higher index is
     /// newer.
     applied_index: u64,
     /// Addresses can change without a new log entry. Then the leader's answer is newer than a follower's, and a later
@@ -24,7 +24,7 @@ pub(crate) struct View {
 impl View {
     /// Reads the answer of one node. Returns `None` if the node knows no leader, or not its own term.
     ///
-    /// Only the answering server has a term in the list: the term of the leader that it names.
+    /// Only the answering node has a term in the list: the term of the leader that it names.
     pub fn of_servers(servers: &[Server]) -> Option<View> {
         let own = servers.iter().find(|server| server.term > 0)?;
         let is_usable = |server: &&Server| !server.rpc_addr.is_empty() && server.role() != Role::Unspecified;

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 impl Mirror {
-    /// `refused` has the groups whose refusal was told. A refused group stops neither the records nor other groups.
+    /// `refused` has the groups whose refusal was reported. A refused group stops neither the records nor other groups.
     pub(super) async fn copy_offsets(
         &self,
         pairs: &[Pair],
         refused: &mut BTreeSet<String>,
-        tell: &mut (dyn FnMut(News) + Send),
+        report: &mut (dyn FnMut(News) + Send),
     ) -> Result<(), MirrorError> {
         let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
         if groups.is_empty() {
@@ -46,7 +46,7 @@ impl Mirror {
         for (group, error) in refusals.into_inner().unwrap_or_default() {
             refused.insert(group.clone());
             if !logged.contains(&group) {
-                tell(News::OffsetsRefused { group, error });
+                report(News::OffsetsRefused { group, error });
             }
         }
         Ok(())

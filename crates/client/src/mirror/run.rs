@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
 
-type Tell<'a> = &'a mut (dyn FnMut(News) + Send);
+type Report<'a> = &'a mut (dyn FnMut(News) + Send);
 
 /// What a run knows from its earlier rounds.
 #[derive(Default)]
@@ -34,11 +34,11 @@ impl Mirror {
     ///
     /// # Errors
     /// If trying again cannot help: see [`MirrorError`].
-    pub async fn run(&self, mut tell: impl FnMut(News) + Send) -> Result<(), MirrorError> {
+    pub async fn run(&self, mut report: impl FnMut(News) + Send) -> Result<(), MirrorError> {
         let (mut pause, mut run) = (PAUSE_LEAST, Run::default());
         loop {
             let before = self.progress().copied;
-            let round = self.round(&mut run, &mut tell).await;
+            let round = self.round(&mut run, &mut report).await;
             if round.is_ok() || self.progress().copied > before {
                 pause = PAUSE_LEAST;
             }
@@ -49,7 +49,7 @@ impl Mirror {
                 Err(error) if !error.is_passing() => return Err(error),
                 Err(error) => {
                     run.is_compared = false;
-                    tell(News::Trouble { error });
+                    report(News::Trouble { error });
                     clock::sleep(next_pause(&mut pause)).await;
                 }
             }
@@ -57,21 +57,21 @@ impl Mirror {
     }
 
     /// Returns 0 if no partition had records to copy.
-    async fn round(&self, run: &mut Run, tell: Tell<'_>) -> Result<usize, MirrorError> {
+    async fn round(&self, run: &mut Run, report: Report<'_>) -> Result<usize, MirrorError> {
         if run.first_ends.is_none() {
             self.find_named().await?;
         }
         let (status, mut pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
         self.locked().lag = Some(status.lag());
         if !std::mem::replace(&mut run.is_compared, true) {
-            tell(News::Began(status));
+            report(News::Began(status));
         }
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
             if self.options.ends_at_end && run.lagging.contains(&topic) {
                 return Err(MirrorError::Unfinished { topic });
             }
-            tell(News::SourceDeleted { topic });
+            report(News::SourceDeleted { topic });
         }
         let first_ends = run.first_ends.get_or_insert_with(|| {
             let ends =
@@ -91,7 +91,7 @@ impl Mirror {
             for mut status in pair.partitions() {
                 let first_end = first_ends.get(&(pair.source.id, status.partition)).copied().unwrap_or(0);
                 if status.destination.end < if self.options.ends_at_end { first_end } else { status.source.end } {
-                    self.skip_trimmed(pair, &mut status, tell).await?;
+                    self.skip_trimmed(pair, &mut status, report).await?;
                     turns.push((pair, status));
                 }
             }
@@ -102,7 +102,7 @@ impl Mirror {
             (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));
         if is_due || (turns == 0 && self.options.ends_at_end) {
             run.offsets_copied = Some(clock::now());
-            self.copy_offsets(&pairs, &mut run.refused_groups, tell).await?;
+            self.copy_offsets(&pairs, &mut run.refused_groups, report).await?;
         }
         Ok(turns)
     }
@@ -136,7 +136,12 @@ impl Mirror {
     }
 
     /// Moves the copy to the first offset of the source, if the copy ends before it.
-    async fn skip_trimmed(&self, pair: &Pair, status: &mut PartitionStatus, tell: Tell<'_>) -> Result<(), MirrorError> {
+    async fn skip_trimmed(
+        &self,
+        pair: &Pair,
+        status: &mut PartitionStatus,
+        report: Report<'_>,
+    ) -> Result<(), MirrorError> {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let (topic, partition) = (status.topic.clone(), status.partition);
         // A new copy begins where the source begins, and has no record to lose.
@@ -144,7 +149,7 @@ impl Mirror {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.
-        tell(News::Skipped { topic, partition, trimmed: trimmed.clone() });
+        report(News::Skipped { topic, partition, trimmed: trimmed.clone() });
         status.destination = trimmed.end..trimmed.end;
         let copy = self.sides(pair, partition).1;
         let continued = copy.continue_at(trimmed.end, Some(trimmed.start), self.options.fencing_token).await;
