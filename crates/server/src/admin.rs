@@ -47,9 +47,7 @@ impl Service {
         let leader = to.or_else(|| self.monitor().status().leader_id.filter(|now| Some(*now) != before));
         Ok(TransferLeaderResponse { id: leader.map(servers::shown_id).unwrap_or_default() })
     }
-}
 
-impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the node may or may not be
     /// replaced.

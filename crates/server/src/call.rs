@@ -6,7 +6,6 @@
 //! When a call ends, the tracer decides whether it keeps the call. A kept call gets a span here, and the node adds the
 //! spans of its entry.
 
-use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_kafka::Api;
@@ -200,15 +199,20 @@ pub struct Call {
 
 impl Call {
     /// `header` gives the headers of W3C Trace Context that came with the request.
-    pub fn begin<'a>(service: &Service, method: Method, header: impl Fn(&'static str) -> Option<&'a str>) -> Call {
-        let (calls, began) = (service.calls().clone(), clock::now());
+    pub fn begin<'a>(
+        calls: Arc<Calls>,
+        caller: &Caller,
+        method: Method,
+        header: impl Fn(&'static str) -> Option<&'a str>,
+    ) -> Call {
+        let began = clock::now();
         let is_logged = tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG);
         let parent = header(TRACEPARENT).filter(|_| calls.tracer.is_on() || is_logged);
         let parent = parent.and_then(|parent| Context::parse(parent, header(TRACESTATE).unwrap_or_default()));
         let given_id = parent.as_ref().map(|parent| parent.trace_id);
         let trace = calls.tracer.begin(parent, began).map(Arc::new);
         let trace_id = trace.as_ref().map(|call| call.context.trace_id).or(given_id);
-        let logged = is_logged.then(|| Box::new((service.caller().clone(), trace_id)));
+        let logged = is_logged.then(|| Box::new((caller.clone(), trace_id)));
         let mut call = Call {
             calls,
             method,

@@ -1,7 +1,7 @@
 //! What the node's ports serve. Before the log is open, the node answers that it is alive and why it does not serve
 //! yet. Then the same ports and connections serve the log.
 
-use crate::open::guard;
+use crate::guard::guard;
 use crate::service::Service;
 use crate::stopping::Stopping;
 use seedlog_api::ApiError;

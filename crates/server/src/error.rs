@@ -145,6 +145,10 @@ fn unreadable(error: seedlog_log::ReadError) -> ApiError {
     ApiError::Internal { what: error.to_string() }
 }
 
+pub fn malformed(what: impl ToString) -> ApiError {
+    ApiError::Malformed { what: what.to_string() }
+}
+
 /// Nothing was done, so the client may ask another node. A node that failed logs the reason itself.
 pub fn stopped(reason: StopReason) -> ApiError {
     match reason {

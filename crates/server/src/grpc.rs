@@ -16,18 +16,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::admin_server::{Admin, AdminServer};
 use seedlog_api::v1::group_service_server::{GroupService, GroupServiceServer};
 use seedlog_api::v1::log_server::{Log, LogServer};
-use seedlog_api::v1::{
-    BackupRequest, BackupResponse, CommitOffsetsRequest, CommitOffsetsResponse, ConsumeRequest, ConsumeResponse,
-    ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteGroupRequest,
-    DeleteGroupResponse, DeleteTopicRequest, DeleteTopicResponse, DescribeGroupRequest, DescribeGroupResponse,
-    DescribeTopicRequest, DescribeTopicResponse, DiagnoseRequest, DiagnoseResponse, GetOffsetsRequest,
-    GetOffsetsResponse, GetServersRequest, GetServersResponse, ListGroupsRequest, ListGroupsResponse,
-    ListTopicsRequest, ListTopicsResponse, ProduceRequest, ProduceResponse, RaiseFeatureLevelRequest,
-    RaiseFeatureLevelResponse, RegisterProducerRequest, RegisterProducerResponse, RemoveServerRequest,
-    RemoveServerResponse, ReplaceServerRequest, ReplaceServerResponse, ScrubRequest, ScrubResponse,
-    SetLogLevelsRequest, SetLogLevelsResponse, SetTopicRequest, SetTopicResponse, TransferLeaderRequest,
-    TransferLeaderResponse, TrimRequest, TrimResponse,
-};
+use seedlog_api::v1::*;
 use seedlog_runtime::rpc::{Services, is_undecodable, wire, wire_stream};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -50,7 +39,7 @@ pub fn add_log(services: Services, service: Service) -> Services {
     let undecodable = move |path: &str| {
         let name = path.rsplit('/').next().unwrap_or_default();
         if let Some(method) = Method::named(name) {
-            Call::begin(&service, method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
+            service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
         }
     };
     services
@@ -73,7 +62,7 @@ impl Grpc {
 
     fn begin<M>(&self, method: Method, request: &Request<M>) -> (Service, Call) {
         let service = self.called_by(request);
-        let call = Call::begin(&service, method, |name| request.metadata().get(name)?.to_str().ok());
+        let call = service.begin_call(method, |name| request.metadata().get(name)?.to_str().ok());
         (service.in_call(&call), call)
     }
 
@@ -103,7 +92,7 @@ impl Grpc {
         method: Method,
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
-    ) -> Result<Response<A>, Status> {
+    ) -> Reply<A> {
         let (service, answer) = self.answer(method, false, request, run).await;
         leader_hint::hinted(&service, answer)
     }
@@ -114,7 +103,7 @@ impl Grpc {
         method: Method,
         request: Request<Q>,
         run: impl AsyncFnOnce(Service, Q) -> Result<S, ApiError>,
-    ) -> Result<Response<Answers<A>>, Status>
+    ) -> Reply<Answers<A>>
     where
         Q: Message + Default,
         A: Message + Default + 'static,
@@ -134,6 +123,7 @@ impl Grpc {
     }
 }
 
+type Reply<M> = Result<Response<M>, Status>;
 type Answers<M> = BoxStream<'static, Result<M, Status>>;
 
 #[tonic::async_trait]
@@ -141,28 +131,22 @@ impl Log for Grpc {
     type ConsumeStreamStream = Answers<ConsumeResponse>;
     type ProduceStreamStream = Answers<ProduceResponse>;
 
-    async fn produce(&self, request: Request<ProduceRequest>) -> Result<Response<ProduceResponse>, Status> {
+    async fn produce(&self, request: Request<ProduceRequest>) -> Reply<ProduceResponse> {
         self.hinted(Method::Produce, request, Service::produce).await
     }
 
-    async fn consume(&self, request: Request<ConsumeRequest>) -> Result<Response<ConsumeResponse>, Status> {
+    async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
         let waits = request.get_ref().wait_ms > 0;
         let (_, answer) = self.answer(Method::Consume, waits, request, Service::consume).await;
         Ok(Response::new(wire(answer?)?))
     }
 
-    async fn consume_stream(
-        &self,
-        request: Request<ConsumeRequest>,
-    ) -> Result<Response<Self::ConsumeStreamStream>, Status> {
+    async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<Answers<ConsumeResponse>> {
         let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request);
         self.stream(Method::ConsumeStream, request, tail).await
     }
 
-    async fn produce_stream(
-        &self,
-        request: Request<Streaming<ProduceRequest>>,
-    ) -> Result<Response<Self::ProduceStreamStream>, Status> {
+    async fn produce_stream(&self, request: Request<Streaming<ProduceRequest>>) -> Reply<Answers<ProduceResponse>> {
         let service = self.called_by(&request);
         let requests = wire_stream(request.into_inner()).map_err(blame);
         let (sender, answers) = mpsc::channel(ANSWERS_AHEAD);
@@ -171,14 +155,11 @@ impl Log for Grpc {
         Ok(leader_hint::with_hint(&service, answers))
     }
 
-    async fn register_producer(
-        &self,
-        request: Request<RegisterProducerRequest>,
-    ) -> Result<Response<RegisterProducerResponse>, Status> {
+    async fn register_producer(&self, request: Request<RegisterProducerRequest>) -> Reply<RegisterProducerResponse> {
         self.hinted(Method::RegisterProducer, request, Service::register_producer).await
     }
 
-    async fn get_servers(&self, request: Request<GetServersRequest>) -> Result<Response<GetServersResponse>, Status> {
+    async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
         let (service, answer) =
             self.answer(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
         let Err(ApiError::PermissionDenied { what }) = answer else { return Ok(Response::new(wire(answer?)?)) };
@@ -195,122 +176,92 @@ impl Admin for Grpc {
     type ScrubStream = Answers<ScrubResponse>;
     type BackupStream = Answers<BackupResponse>;
 
-    async fn trim(&self, request: Request<TrimRequest>) -> Result<Response<TrimResponse>, Status> {
+    async fn trim(&self, request: Request<TrimRequest>) -> Reply<TrimResponse> {
         self.hinted(Method::Trim, request, Service::trim).await
     }
 
-    async fn continue_at(&self, request: Request<ContinueAtRequest>) -> Result<Response<ContinueAtResponse>, Status> {
+    async fn continue_at(&self, request: Request<ContinueAtRequest>) -> Reply<ContinueAtResponse> {
         self.hinted(Method::ContinueAt, request, Service::continue_at).await
     }
 
-    async fn create_topic(
-        &self,
-        request: Request<CreateTopicRequest>,
-    ) -> Result<Response<CreateTopicResponse>, Status> {
+    async fn create_topic(&self, request: Request<CreateTopicRequest>) -> Reply<CreateTopicResponse> {
         self.hinted(Method::CreateTopic, request, Service::create_topic).await
     }
 
-    async fn list_topics(&self, request: Request<ListTopicsRequest>) -> Result<Response<ListTopicsResponse>, Status> {
+    async fn list_topics(&self, request: Request<ListTopicsRequest>) -> Reply<ListTopicsResponse> {
         self.hinted(Method::ListTopics, request, Service::list_topics).await
     }
 
-    async fn describe_topic(
-        &self,
-        request: Request<DescribeTopicRequest>,
-    ) -> Result<Response<DescribeTopicResponse>, Status> {
+    async fn describe_topic(&self, request: Request<DescribeTopicRequest>) -> Reply<DescribeTopicResponse> {
         self.hinted(Method::DescribeTopic, request, Service::describe_topic).await
     }
 
-    async fn set_topic(&self, request: Request<SetTopicRequest>) -> Result<Response<SetTopicResponse>, Status> {
+    async fn set_topic(&self, request: Request<SetTopicRequest>) -> Reply<SetTopicResponse> {
         self.hinted(Method::SetTopic, request, Service::set_topic).await
     }
 
-    async fn delete_topic(
-        &self,
-        request: Request<DeleteTopicRequest>,
-    ) -> Result<Response<DeleteTopicResponse>, Status> {
+    async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
         self.hinted(Method::DeleteTopic, request, Service::delete_topic).await
     }
 
-    async fn remove_server(
-        &self,
-        request: Request<RemoveServerRequest>,
-    ) -> Result<Response<RemoveServerResponse>, Status> {
+    async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
         self.hinted(Method::RemoveServer, request, Service::remove_server).await
     }
 
-    async fn replace_server(
-        &self,
-        request: Request<ReplaceServerRequest>,
-    ) -> Result<Response<ReplaceServerResponse>, Status> {
+    async fn replace_server(&self, request: Request<ReplaceServerRequest>) -> Reply<ReplaceServerResponse> {
         self.hinted(Method::ReplaceServer, request, Service::replace_server).await
     }
 
-    async fn transfer_leader(
-        &self,
-        request: Request<TransferLeaderRequest>,
-    ) -> Result<Response<TransferLeaderResponse>, Status> {
+    async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> Reply<TransferLeaderResponse> {
         self.hinted(Method::TransferLeader, request, Service::transfer_leader).await
     }
 
     async fn raise_feature_level(
         &self,
         request: Request<RaiseFeatureLevelRequest>,
-    ) -> Result<Response<RaiseFeatureLevelResponse>, Status> {
+    ) -> Reply<RaiseFeatureLevelResponse> {
         self.hinted(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
     }
 
-    async fn set_log_levels(
-        &self,
-        request: Request<SetLogLevelsRequest>,
-    ) -> Result<Response<SetLogLevelsResponse>, Status> {
+    async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
         let set = async |service: &Service, request| service.set_log_levels(request);
         let (_, answer) = self.answer(Method::SetLogLevels, false, request, set).await;
         Ok(Response::new(wire(answer?)?))
     }
 
-    async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Result<Response<DiagnoseResponse>, Status> {
+    async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Reply<DiagnoseResponse> {
         let (_, answer) = self.answer(Method::Diagnose, false, request, Service::diagnose).await;
         Ok(Response::new(wire(answer?)?))
     }
 
-    async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<Self::ScrubStream>, Status> {
+    async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {
         self.stream(Method::Scrub, request, async |service, request| scrub(service, request)).await
     }
 
-    async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(&self, request: Request<BackupRequest>) -> Reply<Self::BackupStream> {
         self.stream(Method::Backup, request, async |service, request| backup(service, request)).await
     }
 }
 
 #[tonic::async_trait]
 impl GroupService for Grpc {
-    async fn get_offsets(&self, request: Request<GetOffsetsRequest>) -> Result<Response<GetOffsetsResponse>, Status> {
+    async fn get_offsets(&self, request: Request<GetOffsetsRequest>) -> Reply<GetOffsetsResponse> {
         self.hinted(Method::GetOffsets, request, Service::get_offsets).await
     }
 
-    async fn commit_offsets(
-        &self,
-        request: Request<CommitOffsetsRequest>,
-    ) -> Result<Response<CommitOffsetsResponse>, Status> {
+    async fn commit_offsets(&self, request: Request<CommitOffsetsRequest>) -> Reply<CommitOffsetsResponse> {
         self.hinted(Method::CommitOffsets, request, Service::commit_offsets).await
     }
 
-    async fn list_groups(&self, request: Request<ListGroupsRequest>) -> Result<Response<ListGroupsResponse>, Status> {
+    async fn list_groups(&self, request: Request<ListGroupsRequest>) -> Reply<ListGroupsResponse> {
         self.hinted(Method::ListGroups, request, Service::list_groups).await
     }
 
-    async fn describe_group(
-        &self,
-        request: Request<DescribeGroupRequest>,
-    ) -> Result<Response<DescribeGroupResponse>, Status> {
+    async fn describe_group(&self, request: Request<DescribeGroupRequest>) -> Reply<DescribeGroupResponse> {
         self.hinted(Method::DescribeGroup, request, Service::describe_group).await
     }
 
-    async fn delete_group(
-        &self,
-        request: Request<DeleteGroupRequest>,
-    ) -> Result<Response<DeleteGroupResponse>, Status> {
+    async fn delete_group(&self, request: Request<DeleteGroupRequest>) -> Reply<DeleteGroupResponse> {
         self.hinted(Method::DeleteGroup, request, Service::delete_group).await
     }
 }

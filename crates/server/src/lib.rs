@@ -18,6 +18,7 @@ mod endpoints;
 mod error;
 mod groups;
 mod grpc;
+mod guard;
 #[cfg(not(madsim))]
 mod health;
 mod held_back;

@@ -1,41 +1,21 @@
 //! The only way from a caller to the log. A handler opens a topic, a group or the cluster for an action, and gets a handle or a
-//! refusal. No other module of this crate can reach the node, so a handler without a check does not compile.
+//! refusal. `guard.rs` gives out the node only after a check, so a handler without one does not compile.
 //!
 //! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
 //!
 //! The permission depends only on the name, and its check comes first. So a refusal does not tell whether a topic
 //! exists.
 
+use crate::guard::ANY;
 use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
-use seedlog_auth::{ANY_TOPIC, Acl, Action, CLUSTER, Identity};
+use seedlog_auth::{ANY_TOPIC, Action, CLUSTER, Identity};
 use seedlog_log::{TopicChange, TopicId, TopicInfo};
 use seedlog_raft::{Group, Monitor, Node, Partition, Topic};
-use seedlog_runtime::memory::Rank;
-use seedlog_runtime::rpc::{Caller, Guard};
-use std::sync::Arc;
-use tonic::Status;
-
-/// A caller who may do any of these with a topic may also describe this topic, and see the nodes.
-const ANY: [Action; 3] = [Action::Consume, Action::Produce, Action::Admin];
 
 /// A caller who may do any of these with a group may list and describe it.
 pub(crate) const TO_DESCRIBE_A_GROUP: [Action; 2] = [Action::Consume, Action::Admin];
-
-/// A node of which other modules see only the status.
-pub(crate) struct GuardedNode(Node);
-
-impl GuardedNode {
-    pub fn new(node: Node) -> GuardedNode {
-        GuardedNode(node)
-    }
-
-    /// Health checks and metrics need no permission.
-    pub fn monitor(&self) -> &Monitor {
-        self.0.monitor()
-    }
-}
 
 impl Service {
     /// Opens the name `topic` for `action`.
@@ -114,10 +94,8 @@ impl Service {
 
     /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.
     fn check(&self, actions: &[Action], object: &str) -> Result<&Node, ApiError> {
-        permit(self.acl(), self.caller(), actions, object)?;
-        self.caller().account.promote(Rank::Client);
-        self.check_cluster()?;
-        Ok(&self.node().0)
+        let node = self.node().admit(self.caller(), actions, object)?;
+        self.check_cluster().map(|()| node)
     }
 }
 
@@ -236,44 +214,4 @@ pub(crate) struct Target {
     pub topic_id: TopicId,
     /// The number of the partition in its topic.
     pub number: u32,
-}
-
-/// Checks that the caller is a client and may do one of the `actions` with `object`.
-fn permit(acl: Option<&Acl>, caller: &Caller, actions: &[Action], object: &str) -> Result<(), ApiError> {
-    let Some(acl) = acl else { return Ok(()) };
-    let client = caller.identity.as_ref().filter(|identity| identity.is_client).ok_or(ApiError::Unauthenticated)?;
-    let allowed = acl.check(&Identity::new(&client.subject), actions, object, shown(caller.address));
-    allowed.map_err(|refused| ApiError::PermissionDenied { what: refused.to_string() })
-}
-
-fn shown(address: Option<std::net::SocketAddr>) -> String {
-    address.map_or_else(|| "unknown".to_owned(), |address| address.to_string())
-}
-
-/// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
-/// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing
-/// with any topic cannot make the node read records.
-pub fn guard(acl: Option<Acl>) -> Guard {
-    Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
-}
-
-/// The rank that a call of the method at `path` gives its connection.
-fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> {
-    let service = path.split('/').nth(1).unwrap_or_default();
-    if service == seedlog_raft::PEER_SERVICE {
-        let Some(acl) = acl else { return Ok(Rank::Node) };
-        let node = caller.identity.as_ref().filter(|identity| identity.is_node);
-        let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not that of a node"))?;
-        let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], CLUSTER, shown(caller.address));
-        return allowed.map(|()| Rank::Node).map_err(|refused| Status::permission_denied(refused.to_string()));
-    }
-    // `GetServers` has its own answer for a caller without rights.
-    if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
-        return Ok(Rank::Stranger);
-    }
-    match permit(acl, caller, &ANY, ANY_TOPIC) {
-        Ok(()) => Ok(Rank::Client),
-        Err(ApiError::Unauthenticated) => Ok(Rank::Stranger),
-        Err(refused) => Err(refused.into()),
-    }
 }

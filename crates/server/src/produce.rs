@@ -1,5 +1,6 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
+use crate::error::malformed;
 use crate::limits::Limits;
 use crate::open::{Opened, Target};
 use crate::partitioning;
@@ -148,20 +149,20 @@ impl Write<'_> {
 fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     let ProduceRequest { expected_offset, fencing_token, mirror, .. } = request;
     if mirror && expected_offset.is_none() {
-        return Err(malformed("mirror is set without expected_offset".to_owned()));
+        return Err(malformed("mirror is set without expected_offset"));
     }
     let producer = producer(&request)?;
     let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
         ([], [], true) => return Err(ApiError::EmptyRequest),
         ([], [], false) if producer.is_some() => {
-            return Err(malformed("producer_id is set with a batch: put it into the header of the batch".to_owned()));
+            return Err(malformed("producer_id is set with a batch: put it into the header of the batch"));
         }
         ([], [], false) => Batch::parse(request.batch)?,
         (records, [], true) | ([], records, true) => {
             encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer)
         }
         (_, _, true) => return Err(ApiError::RecordAndRecords),
-        (_, _, false) => return Err(malformed("the request has a batch and records: set one of them".to_owned())),
+        (_, _, false) => return Err(malformed("the request has a batch and records: set one of them")),
     };
     // The handle of the partition fills in its id.
     Ok(Append {
@@ -209,14 +210,10 @@ pub(crate) fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
 fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiError> {
     match (request.producer_id, request.producer_epoch, request.sequence) {
         (0, 0, 0) => Ok(None),
-        (0, 0, _) => Err(malformed("sequence is set without producer_id".to_owned())),
-        (0, _, _) => Err(malformed("producer_epoch is set without producer_id".to_owned())),
+        (0, 0, _) => Err(malformed("sequence is set without producer_id")),
+        (0, _, _) => Err(malformed("producer_epoch is set without producer_id")),
         (id, epoch, sequence) => Ok(Some(ProducerSequence::new(id, epoch.into(), sequence.into())?)),
     }
-}
-
-fn malformed(what: String) -> ApiError {
-    ApiError::Malformed { what }
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ where
             request = requests.next(), if taking && proposing.is_none() && room => match request {
                 Some(Ok(mut request)) => {
                     let header = |name| Some(if name == TRACEPARENT { &*request.traceparent } else { &request.tracestate });
-                    let call = Call::begin(&service, Method::ProduceStream, header);
+                    let call = service.begin_call(Method::ProduceStream, header);
                     request.topic_id = request.topic_id.or_else(|| topic_ids.get(&request.topic).copied());
                     is_new_name = request.topic_id.is_none();
                     proposing.set(Some(service.propose(request, call)));
@@ -121,7 +121,7 @@ where
                 Some(Err(status)) => {
                     // The request was malformed, unless the connection broke off.
                     if let Some(error) = ApiError::from_status(&status) {
-                        Call::begin(&service, Method::ProduceStream, |_| None).end(Some(&error));
+                        service.begin_call(Method::ProduceStream, |_| None).end(Some(&error));
                     }
                     taking = false;
                     behind.push_back(Due::Answer(Err(status)));

@@ -1,10 +1,10 @@
 //! [`Service`]: the node, its limits and its state of stopping, shared by gRPC and HTTP.
 
-use crate::call::{Call, Calls};
+use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
+use crate::guard::GuardedNode;
 use crate::limits::Limits;
-use crate::open::GuardedNode;
 use crate::partitioning::RoundRobin;
 use crate::program::Program;
 use crate::stopping::Stopping;
@@ -53,7 +53,6 @@ struct Shared {
     limits: Limits,
     stopping: Stopping,
     gossip: Gossip,
-    acl: Option<Acl>,
     program: Option<Arc<dyn Program>>,
     client_addrs: Option<ClientAddrs>,
     auto_create_topics: bool,
@@ -86,13 +85,12 @@ impl Service {
     ) -> Service {
         let calls = Arc::new(Calls::new(node.monitor().tracer().clone()));
         let shared = Shared {
-            node: GuardedNode::new(node),
+            node: GuardedNode::new(node, acl),
             cluster_id,
             rpc_addr,
             limits,
             stopping,
             gossip,
-            acl,
             program: None,
             client_addrs: None,
             auto_create_topics: true,
@@ -173,6 +171,11 @@ impl Service {
         self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_kafka(&self.caller))
     }
 
+    /// See [`Call::begin`].
+    pub(crate) fn begin_call<'a>(&self, method: Method, header: impl Fn(&'static str) -> Option<&'a str>) -> Call {
+        Call::begin(self.calls().clone(), &self.caller, method, header)
+    }
+
     /// The same API for one call, whose trace gets the steps of the node.
     pub(crate) fn in_call(self, call: &Call) -> Service {
         Service { trace: call.trace().cloned(), ..self }
@@ -187,7 +190,7 @@ impl Service {
     }
 
     pub(crate) fn acl(&self) -> Option<&Acl> {
-        self.shared.acl.as_ref()
+        self.shared.node.acl.as_ref()
     }
 
     pub(crate) fn program(&self) -> Option<&Arc<dyn Program>> {

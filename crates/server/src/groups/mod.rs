@@ -8,6 +8,7 @@ pub(crate) use findings::findings;
 pub(crate) use shown::lag;
 pub(crate) use shown::{by_topic, committed};
 
+use crate::error::malformed;
 use crate::open::TO_DESCRIBE_A_GROUP;
 use crate::service::Service;
 use prost::Message as _;
@@ -60,9 +61,8 @@ impl Service {
             (0, true) => Committer::Mirror,
             (1..=MEMBER_ID_BYTES_MAX, false) => Committer::Member { generation, id: member_id, instance_id: None },
             _ => {
-                return Err(malformed(format!(
-                    "member_id is set with mirror, or has over {MEMBER_ID_BYTES_MAX} bytes"
-                )));
+                let what = format!("member_id is set with mirror, or has over {MEMBER_ID_BYTES_MAX} bytes");
+                return Err(malformed(what));
             }
         };
         let (mut offsets, mut is_confirmed, mut names) = (BTreeMap::new(), false, Vec::new());
@@ -80,17 +80,14 @@ impl Service {
                 let id = check(&opened, &topic, &given)?;
                 let committed = Committed { offset: given.offset, metadata: given.metadata.into(), is_copied: false };
                 if offsets.insert(id, Some(committed)).is_some() {
-                    return Err(malformed(format!(
-                        "partition {} of {:?} has two offsets",
-                        given.partition,
-                        opened.name()
-                    )));
+                    let what = format!("partition {} of {:?} has two offsets", given.partition, opened.name());
+                    return Err(malformed(what));
                 }
             }
             names.push(opened.name().to_owned());
         }
         if offsets.is_empty() {
-            return Err(malformed("the commit has no offset".to_owned()));
+            return Err(malformed("the commit has no offset"));
         }
         group.commit(by, offsets).await.map(|()| CommitOffsetsResponse {}).map_err(|error| match error {
             ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored) => {
@@ -165,8 +162,4 @@ fn check(opened: &crate::open::Opened<'_>, topic: &Topic, given: &PartitionOffse
         return Err(ApiError::OffsetOutOfRange { asked: given.offset, first, next });
     }
     Ok(partition.id())
-}
-
-fn malformed(what: String) -> ApiError {
-    ApiError::Malformed { what }
 }

@@ -1,13 +1,14 @@
 //! The administration of the cluster: its members, its leader and its feature level.
 
 use super::answer;
-use super::body::{given, json};
+use super::body::{Optional, json};
 use super::failure::Failure;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest, TransferLeaderRequest};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 const REMOVE: &str = r#"{"id":"<16 hex digits>"}"#;
 const REPLACE: &str = r#"{"old_id":"<16 hex digits>","new_id":"<16 hex digits>"}"#;
@@ -30,30 +31,14 @@ struct ReplaceJson {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TransferJson {
-    #[serde(default, deserialize_with = "given")]
-    id: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Removed {
-    id: String,
-}
-
-/// The id is null if this node does not know the new leader yet.
-#[derive(Serialize)]
-struct Leader {
-    id: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Level {
-    feature_level: u32,
+    #[serde(default)]
+    id: Optional<String>,
 }
 
 pub async fn remove_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let RemoveJson { id } = json(body, REMOVE)?;
     service.remove_server(RemoveServerRequest { id: id.clone() }).await?;
-    Ok(answer::json(&Removed { id }))
+    Ok(answer::json(&json!({"id": id})))
 }
 
 pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
@@ -63,18 +48,19 @@ pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, 
 }
 
 pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let TransferJson { id } = json(body, TRANSFER)?;
+    let TransferJson { id: Optional(id) } = json(body, TRANSFER)?;
     // In gRPC an empty id means "any voter". In JSON the field is left out for that, so an empty id is an error.
     if let Some(id) = id.as_ref().filter(|id| id.is_empty()) {
         return Err(ApiError::BadServerId { id: id.clone() }.into());
     }
     let answer = service.transfer_leader(TransferLeaderRequest { id: id.unwrap_or_default() }).await?;
-    Ok(answer::json(&Leader { id: Some(answer.id).filter(|id| !id.is_empty()) }))
+    // The id is null if this node does not know the new leader yet.
+    Ok(answer::json(&json!({"id": Some(answer.id).filter(|id| !id.is_empty())})))
 }
 
 pub async fn raise_level(service: &Service) -> Result<Response, Failure> {
     let raised = service.raise_feature_level(RaiseFeatureLevelRequest {}).await?;
-    Ok(answer::json(&Level { feature_level: raised.feature_level }))
+    Ok(answer::json(&json!({"feature_level": raised.feature_level})))
 }
 
 /// Parses a body as each of the requests.

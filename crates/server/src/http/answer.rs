@@ -1,8 +1,8 @@
 //! JSON answers: one object and a newline, as Go's encoder writes them.
 
 use axum::body::Body;
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::Response;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 
 pub fn json(answer: &impl Serialize) -> Response {
@@ -14,21 +14,14 @@ pub fn json_with(status: StatusCode, answer: &impl Serialize) -> Response {
     body.push(b'\n');
     // Only the length counts for the memory of the connection.
     body.shrink_to_fit();
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
+    (status, [(header::CONTENT_TYPE, "application/json")], Body::from(body)).into_response()
 }
 
 /// Tells a gRPC client that it has the wrong port: a gRPC status without a body.
 pub fn not_grpc(rpc_addr: &str) -> Response {
     let message = format!("this port is for HTTP/JSON, gRPC is at {rpc_addr}");
-    let mut response = Response::new(Body::empty());
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    headers.insert("grpc-status", HeaderValue::from(tonic::Code::Unimplemented as i32));
-    headers.insert("grpc-message", HeaderValue::try_from(message).expect("an address is plain text"));
-    response
+    let status = (tonic::Code::Unimplemented as i32).to_string();
+    [("content-type", "application/grpc"), ("grpc-status", &status), ("grpc-message", &message)].into_response()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Request bodies: reads them within limits, parses their JSON, and says where exactly an invalid body is wrong.
 
 use super::failure::{BadBody, Failure};
+use super::whole::Whole;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::service::Service;
 use axum::body::{Body, HttpBody};
@@ -104,9 +105,25 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     }
 }
 
-/// For an optional field: it may be missing, but not null.
-pub fn given<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
-    T::deserialize(deserializer).map(Some)
+/// A field that may be missing, but not null. It needs `#[serde(default)]`.
+pub struct Optional<T>(pub Option<T>);
+
+impl<T> Default for Optional<T> {
+    fn default() -> Self {
+        Optional(None)
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Optional<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        T::deserialize(deserializer).map(|given| Optional(Some(given)))
+    }
+}
+
+impl<N> Optional<Whole<N>> {
+    pub fn number(self) -> Option<N> {
+        self.0.map(|Whole(number)| number)
+    }
 }
 
 /// Parses the body, which must be one JSON object.

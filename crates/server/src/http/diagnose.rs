@@ -7,6 +7,7 @@ use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{DiagnoseRequest, Finding, SetLogLevelsRequest};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 const LEVELS: &str = r#"{"levels":["<module>=<level>"]}"#;
 
@@ -14,11 +15,6 @@ const LEVELS: &str = r#"{"levels":["<module>=<level>"]}"#;
 #[serde(deny_unknown_fields)]
 struct Levels {
     levels: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct Filter {
-    filter: String,
 }
 
 #[derive(Serialize)]
@@ -56,5 +52,5 @@ pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, Failur
 
 fn set(service: &Service, levels: Vec<String>) -> Result<Response, Failure> {
     let filter = service.set_log_levels(SetLogLevelsRequest { levels })?.filter;
-    Ok(answer::json(&Filter { filter }))
+    Ok(answer::json(&json!({"filter": filter})))
 }

@@ -1,7 +1,7 @@
 //! `/v1/groups`: lists, describes and deletes consumer groups, and reads and commits their offsets.
 
 use super::answer;
-use super::body::{given, json};
+use super::body::{Optional, json};
 use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::whole::Whole;
@@ -27,8 +27,8 @@ struct CommitIn {
 #[serde(deny_unknown_fields)]
 struct OffsetIn {
     topic: String,
-    #[serde(default, deserialize_with = "given")]
-    topic_id: Option<Whole<u32>>,
+    #[serde(default)]
+    topic_id: Optional<Whole<u32>>,
     partition: Whole<u32>,
     offset: Whole<u64>,
     #[serde(default)]
@@ -134,7 +134,7 @@ pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Respon
 fn to_commit(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
     let CommitIn { offsets } = json(body, COMMIT)?;
     let of_topic = |OffsetIn { topic, topic_id, partition: Whole(partition), offset: Whole(offset), metadata }| {
-        let topic_id = topic_id.map(|Whole(id)| id);
+        let topic_id = topic_id.number();
         TopicOffsets { topic, topic_id, partitions: vec![PartitionOffset { partition, offset, metadata }] }
     };
     Ok(offsets.into_iter().map(of_topic).collect())

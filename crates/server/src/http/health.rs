@@ -5,19 +5,14 @@ use super::failure::Failure;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_raft::{StopReason, Unready};
-use serde::Serialize;
-
-#[derive(Serialize)]
-struct Health {
-    status: &'static str,
-}
+use serde_json::json;
 
 /// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
 /// or a lost leader.
 pub fn live(service: &Service) -> Result<Response, Failure> {
     match service.monitor().stop_reason() {
         Some(failed @ StopReason::Failed(_)) => Err(Failure::NotLive { what: failed.to_string() }),
-        Some(StopReason::Shutdown) | None => Ok(answer::json(&Health { status: "live" })),
+        Some(StopReason::Shutdown) | None => Ok(answer::json(&json!({"status": "live"}))),
     }
 }
 
@@ -25,7 +20,7 @@ pub fn live(service: &Service) -> Result<Response, Failure> {
 pub fn ready(service: &Service) -> Result<Response, Failure> {
     let reasons = not_ready(service);
     if reasons.is_empty() {
-        return Ok(answer::json(&Health { status: "ready" }));
+        return Ok(answer::json(&json!({"status": "ready"})));
     }
     let what = service.monitor().why_not_ready().filter(Unready::is_lasting).map(|why| why.to_string());
     Err(Failure::NotReady { reasons, what })
@@ -52,7 +47,7 @@ pub fn not_ready(service: &Service) -> Vec<&'static str> {
 /// A starting node is live: a start may take long, for example while the node waits for a cluster to join, and a
 /// restart does not shorten it.
 pub fn live_while_starting() -> Response {
-    answer::json(&Health { status: "live" })
+    answer::json(&json!({"status": "live"}))
 }
 
 /// A starting node is not ready. `reason` says what the start is doing.

@@ -1,16 +1,13 @@
 //! Serves `proto/log/v1/openapi.json`. The tests compare it with the routes; `ci/steps/openapi` compares it with a
 //! running node.
 
-use axum::body::Body;
-use axum::http::{HeaderValue, header};
-use axum::response::Response;
+use axum::http::header;
+use axum::response::{IntoResponse as _, Response};
 
 const DOCUMENT: &str = include_str!("../../../../proto/log/v1/openapi.json");
 
 pub fn document() -> Response {
-    let mut response = Response::new(Body::from(DOCUMENT));
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
+    ([(header::CONTENT_TYPE, "application/json")], DOCUMENT).into_response()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use super::body;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
-use axum::response::Response;
+use axum::response::{Html, IntoResponse as _, Response};
 
 const PAGE: &str = include_str!("page.html");
 /// The page may run only its own script, and reach only this node.
@@ -21,12 +21,7 @@ pub fn is_for(parts: &Parts, body: &Body) -> bool {
 }
 
 pub fn page() -> Response {
-    let mut response = Response::new(Body::from(PAGE));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    response
+    ([(header::CONTENT_SECURITY_POLICY, POLICY), (header::CACHE_CONTROL, "no-cache")], Html(PAGE)).into_response()
 }
 
 #[cfg(test)]

@@ -6,20 +6,15 @@ use super::query::number;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::RegisterProducerRequest;
-use serde::Serialize;
+use serde_json::json;
 use std::ops::RangeInclusive;
 
 /// The ids that a producer can have.
 pub const IDS: RangeInclusive<u64> = 1..=i64::MAX as u64;
 
-#[derive(Serialize)]
-struct Registered {
-    producer_id: String,
-}
-
 pub async fn register(service: &Service) -> Result<Response, Failure> {
     let registered = service.register_producer(RegisterProducerRequest {}).await?;
-    Ok(answer::json(&Registered { producer_id: registered.producer_id.to_string() }))
+    Ok(answer::json(&json!({"producer_id": registered.producer_id.to_string()})))
 }
 
 /// Reads the field `producer_id` of a body.

@@ -64,15 +64,13 @@ impl Query {
         }
     }
 
-    /// The index of the value in `choices`.
-    pub fn choice(&self, name: &'static str, choices: &[&str]) -> Result<Option<usize>, BadQuery> {
-        let Some(given) = self.text(name) else { return Ok(None) };
-        match choices.iter().position(|choice| *choice == given) {
-            Some(place) => Ok(Some(place)),
-            None => {
-                let expected = choices.join(" or ");
-                Err(BadQuery::Value { name, given: given.to_owned(), expected })
+    /// The value, which must be one of the `choices`.
+    fn choice(&self, name: &'static str, choices: &[&str]) -> Result<Option<&str>, BadQuery> {
+        match self.text(name) {
+            Some(given) if !choices.contains(&given) => {
+                Err(BadQuery::Value { name, given: given.to_owned(), expected: choices.join(" or ") })
             }
+            choice => Ok(choice),
         }
     }
 
@@ -83,33 +81,28 @@ impl Query {
 
     /// Where to start: in `partition`, at `offset`, or as `start` says. The default is the earliest record.
     pub fn start(&self) -> Result<ConsumeRequest, BadQuery> {
-        const STARTS: [&str; 4] = ["offset", "earliest", "latest", "time"];
         let wrong = |name, what| Err(BadQuery::Combination { name, what });
         let offset = self.number("offset", 0..=u64::MAX)?;
         let time = self.number("start_time_ms", i64::MIN..=i64::MAX)?;
-        let start = match self.choice("start", &STARTS)? {
-            Some(place) => STARTS[place],
-            None if offset.is_some() => "offset",
-            None => "earliest",
+        let start = match self.choice("start", &["offset", "earliest", "latest", "time"])? {
+            Some("offset") => Start::Offset,
+            Some("latest") => Start::Latest,
+            Some("time") => Start::Time,
+            None if offset.is_some() => Start::Offset,
+            _ => Start::Earliest,
         };
-        if start == "time" && time.is_none() {
+        if start == Start::Time && time.is_none() {
             return wrong("start_time_ms", "start=time is given without start_time_ms");
         }
-        if start != "time" && time.is_some() {
+        if start != Start::Time && time.is_some() {
             return wrong("start_time_ms", "start_time_ms is given without start=time");
         }
-        if start == "offset" && offset.is_none() {
+        if start == Start::Offset && offset.is_none() {
             return wrong("offset", "start=offset is given without offset");
         }
-        if start != "offset" && offset.is_some() {
+        if start != Start::Offset && offset.is_some() {
             return wrong("offset", "offset is given with another start: leave one of them out");
         }
-        let start = match start {
-            "offset" => Start::Offset,
-            "earliest" => Start::Earliest,
-            "latest" => Start::Latest,
-            _ => Start::Time,
-        };
         Ok(ConsumeRequest {
             topic_id: self.topic_id()?,
             partition: self.number("partition", 0..=u32::MAX)?,
@@ -122,7 +115,7 @@ impl Query {
 
     /// Whether the client wants UTF-8 values as text instead of base64.
     pub fn values_as_text(&self) -> Result<bool, BadQuery> {
-        Ok(self.choice("values", &["base64", "text"])? == Some(1))
+        Ok(self.choice("values", &["base64", "text"])? == Some("text"))
     }
 }
 

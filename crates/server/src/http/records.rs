@@ -1,6 +1,6 @@
 //! `/v1/topics/NAME/records`: produce and consume, with the same options as in gRPC.
 
-use super::body::{Object, decoded, given, json};
+use super::body::{Object, Optional, decoded, json};
 use super::failure::{BadBody, Failure};
 use super::query::{BadQuery, Query};
 use super::whole::Whole;
@@ -26,52 +26,39 @@ const MAX_RECORDS: u32 = 100;
 
 const PRODUCE: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_text":"<text>"}, ..]}"#;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct ProduceIn {
-    #[serde(default, deserialize_with = "given")]
-    record: Option<Object<RecordIn>>,
-    #[serde(default, deserialize_with = "given")]
-    records: Option<Vec<Object<RecordIn>>>,
-    #[serde(default, deserialize_with = "given")]
-    expected_offset: Option<Whole<u64>>,
-    #[serde(default, deserialize_with = "given")]
-    producer_id: Option<String>,
-    #[serde(default)]
+    record: Optional<Object<RecordIn>>,
+    records: Optional<Vec<Object<RecordIn>>>,
+    expected_offset: Optional<Whole<u64>>,
+    producer_id: Optional<String>,
     sequence: Whole<u32>,
-    #[serde(default)]
     producer_epoch: Whole<u32>,
-    #[serde(default, deserialize_with = "given")]
-    partition: Option<Whole<u32>>,
-    #[serde(default, deserialize_with = "given")]
-    fencing_token: Option<Whole<u64>>,
+    partition: Optional<Whole<u32>>,
+    fencing_token: Optional<Whole<u64>>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct RecordIn {
     /// Null makes a tombstone.
-    #[serde(default, deserialize_with = "given")]
-    value: Option<Option<String>>,
-    #[serde(default, deserialize_with = "given")]
-    value_text: Option<String>,
+    value: Optional<Option<String>>,
+    value_text: Optional<String>,
     key: Option<String>,
-    #[serde(default, deserialize_with = "given")]
-    key_text: Option<String>,
-    #[serde(default)]
+    key_text: Optional<String>,
     headers: Vec<Object<HeaderIn>>,
-    #[serde(default, deserialize_with = "given")]
-    timestamp_ms: Option<Whole<i64>>,
-    #[serde(default, rename = "type")]
+    timestamp_ms: Optional<Whole<i64>>,
+    #[serde(rename = "type")]
     kind: Whole<u32>,
     /// The node sets these fields. They are ignored here, so that a client can send a consumed record back.
-    #[serde(default, rename = "offset")]
+    #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
-    #[serde(default, rename = "term")]
+    #[serde(rename = "term")]
     _term: Option<IgnoredAny>,
-    #[serde(default, rename = "append_time_ms")]
+    #[serde(rename = "append_time_ms")]
     _append_time_ms: Option<IgnoredAny>,
-    #[serde(default, rename = "partition")]
+    #[serde(rename = "partition")]
     _partition: Option<IgnoredAny>,
 }
 
@@ -79,10 +66,10 @@ struct RecordIn {
 #[serde(deny_unknown_fields)]
 struct HeaderIn {
     name: String,
-    #[serde(default, deserialize_with = "given")]
-    value: Option<String>,
-    #[serde(default, deserialize_with = "given")]
-    value_text: Option<String>,
+    #[serde(default)]
+    value: Optional<String>,
+    #[serde(default)]
+    value_text: Optional<String>,
 }
 
 #[derive(Serialize)]
@@ -147,20 +134,17 @@ impl RecordOut {
         let (value, value_text) = shown(&record.value);
         let (key, key_text) = record.key.as_ref().map_or((None, None), shown);
         let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
+        let header = |Header { name, value }| {
+            let (value, value_text) = shown(&value);
+            HeaderOut { name, value, value_text }
+        };
         RecordOut {
             offset: record.offset,
             value,
             value_text,
             key,
             key_text,
-            headers: record
-                .headers
-                .into_iter()
-                .map(|Header { name, value }| {
-                    let (value, value_text) = shown(&value);
-                    HeaderOut { name, value, value_text }
-                })
-                .collect(),
+            headers: record.headers.into_iter().map(header).collect(),
             timestamp_ms: record.timestamp_ms,
             kind: record.r#type,
             term: record.term,
@@ -211,7 +195,7 @@ pub fn wait(query: &Query, limits: &Limits) -> Duration {
 
 pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
     let parsed: ProduceIn = json(body, PRODUCE)?;
-    let (record, records) = match (parsed.record, parsed.records) {
+    let (record, records) = match (parsed.record.0, parsed.records.0) {
         (Some(_), Some(_)) => return Err(ApiError::RecordAndRecords.into()),
         (Some(Object(one)), None) => (Some(record(one, || "record".to_owned())?), Vec::new()),
         (None, records) => {
@@ -223,12 +207,12 @@ pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
     Ok(ProduceRequest {
         record,
         records,
-        expected_offset: parsed.expected_offset.map(|Whole(offset)| offset),
-        producer_id: parsed.producer_id.as_deref().map_or(Ok(0), producers::id)?,
+        expected_offset: parsed.expected_offset.number(),
+        producer_id: parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?,
         sequence: parsed.sequence.0,
         producer_epoch: parsed.producer_epoch.0,
-        partition: parsed.partition.map(|Whole(number)| number),
-        fencing_token: parsed.fencing_token.map(|Whole(token)| token),
+        partition: parsed.partition.number(),
+        fencing_token: parsed.fencing_token.number(),
         ..ProduceRequest::default()
     })
 }
@@ -256,13 +240,13 @@ fn bytes(
 
 fn record(given: RecordIn, place: impl Fn() -> String) -> Result<Record, BadBody> {
     let missing = |field| BadBody::Field { field, what: "has no value: set value (base64) or value_text" };
-    let tombstone = given.value == Some(None);
-    let value = bytes(given.value.map(Option::unwrap_or_default), given.value_text, &place, "value")?
+    let tombstone = given.value.0 == Some(None);
+    let value = bytes(given.value.0.map(Option::unwrap_or_default), given.value_text.0, &place, "value")?
         .ok_or_else(|| missing(place()))?;
-    let key = bytes(given.key, given.key_text, &place, "key")?;
+    let key = bytes(given.key, given.key_text.0, &place, "key")?;
     let headers = given.headers.into_iter().enumerate().map(|(index, Object(HeaderIn { name, value, value_text }))| {
         let place = || format!("{}.headers[{index}]", place());
-        let value = bytes(value, value_text, &place, "value")?.ok_or_else(|| missing(place()))?;
+        let value = bytes(value.0, value_text.0, &place, "value")?.ok_or_else(|| missing(place()))?;
         Ok(Header { name, value })
     });
     Ok(Record {
@@ -270,7 +254,7 @@ fn record(given: RecordIn, place: impl Fn() -> String) -> Result<Record, BadBody
         value,
         key,
         headers: headers.collect::<Result<_, BadBody>>()?,
-        timestamp_ms: given.timestamp_ms.map(|Whole(time)| time),
+        timestamp_ms: given.timestamp_ms.number(),
         r#type: given.kind.0,
         ..Record::default()
     })

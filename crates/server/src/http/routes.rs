@@ -189,7 +189,7 @@ async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response
         Stage::Starting { reason, counters, .. } => return starting(endpoint, reason, &counters, &parts),
     };
     let header = |name| parts.headers.get(name)?.to_str().ok();
-    let mut call = endpoint.method().map(|method| Call::begin(&service, method, header));
+    let mut call = endpoint.method().map(|method| service.begin_call(method, header));
     let service = call.iter().fold(service, Service::in_call).expecting(header(seedlog_api::CLUSTER));
     let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
     let answer = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;

@@ -1,6 +1,6 @@
 //! `/v1/topics`: lists, creates, describes, changes, trims and deletes topics.
 
-use super::body::{given, json};
+use super::body::{Optional, json};
 use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::whole::Whole;
@@ -12,41 +12,30 @@ use seedlog_api::v1::{
     Retention, SetTopicRequest, Topic, TopicChange, TrimRequest,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 const SETTINGS: &str = r#"{"partitions":<number>,"bytes_max":<number>,"age_ms_max":<number>, ..}"#;
 const TRIM: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
 
 /// A setting that a request leaves out stays as it is.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct SettingsIn {
-    #[serde(default, deserialize_with = "given")]
-    partitions: Option<Whole<u32>>,
-    #[serde(default, deserialize_with = "given")]
-    bytes_max: Option<Whole<u64>>,
-    #[serde(default, deserialize_with = "given")]
-    age_ms_max: Option<Whole<u64>>,
-    #[serde(default, deserialize_with = "given")]
-    fencing_token: Option<Whole<u64>>,
-    #[serde(default, deserialize_with = "given")]
-    token_required: Option<bool>,
-    #[serde(default, deserialize_with = "given")]
-    mirror_of: Option<String>,
-    #[serde(default, deserialize_with = "given")]
-    cleanup_policy: Option<String>,
+    partitions: Optional<Whole<u32>>,
+    bytes_max: Optional<Whole<u64>>,
+    age_ms_max: Optional<Whole<u64>>,
+    fencing_token: Optional<Whole<u64>>,
+    token_required: Optional<bool>,
+    mirror_of: Optional<String>,
+    cleanup_policy: Optional<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TrimIn {
     first_offset: Whole<u64>,
-    #[serde(default, deserialize_with = "given")]
-    partition: Option<Whole<u32>>,
-}
-
-#[derive(Serialize)]
-struct Trimmed {
-    first_offset: u64,
+    #[serde(default)]
+    partition: Optional<Whole<u32>>,
 }
 
 #[derive(Serialize)]
@@ -99,13 +88,8 @@ struct PositionOut {
 pub async fn list(service: &Service) -> Result<Response, Failure> {
     let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes } =
         service.list_topics(ListTopicsRequest {}).await?;
-    Ok(answer::json(&List {
-        topics: topics.into_iter().map(shown).collect(),
-        segments,
-        bytes,
-        live_bytes,
-        relocated_bytes,
-    }))
+    let topics = topics.into_iter().map(shown).collect();
+    Ok(answer::json(&List { topics, segments, bytes, live_bytes, relocated_bytes }))
 }
 
 /// Without a body, the topic gets the default settings.
@@ -140,21 +124,21 @@ pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<R
 
 pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
     let TrimIn { first_offset: Whole(first_offset), partition } = json(body, TRIM)?;
-    let (topic_id, partition) = (query.topic_id()?, partition.map(|Whole(number)| number));
+    let (topic_id, partition) = (query.topic_id()?, partition.number());
     let trimmed = service.trim(TrimRequest { topic, topic_id, partition, first_offset }).await?;
-    Ok(answer::json(&Trimmed { first_offset: trimmed.first_offset }))
+    Ok(answer::json(&json!({"first_offset": trimmed.first_offset})))
 }
 
 fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
     let given: SettingsIn = json(body, SETTINGS)?;
     Ok(TopicChange {
-        partitions: given.partitions.map(|Whole(count)| count),
-        bytes_max: given.bytes_max.map(|Whole(limit)| limit),
-        age_ms_max: given.age_ms_max.map(|Whole(limit)| limit),
-        fencing_token: given.fencing_token.map(|Whole(token)| token),
-        token_required: given.token_required,
-        mirror_of: given.mirror_of,
-        cleanup_policy: given.cleanup_policy,
+        partitions: given.partitions.number(),
+        bytes_max: given.bytes_max.number(),
+        age_ms_max: given.age_ms_max.number(),
+        fencing_token: given.fencing_token.number(),
+        token_required: given.token_required.0,
+        mirror_of: given.mirror_of.0,
+        cleanup_policy: given.cleanup_policy.0,
     })
 }
 

@@ -39,20 +39,10 @@ pub struct Handler {
 
 impl Handler {
     pub fn begin(service: &Service, api: Api, version: i16) -> Handler {
-        let call = Call::begin(service, Method::Kafka(api), |_| None);
+        let call = service.begin_call(Method::Kafka(api), |_| None);
         let (service, charge) = (service.clone().in_call(&call), service.caller().account.charge(0));
-        let (confirmation, failure) = (OnceLock::new(), OnceLock::new());
-        Handler {
-            service,
-            version,
-            call,
-            charge,
-            confirmation,
-            failure,
-            parts: 0.into(),
-            messages: 0.into(),
-            was_denied: false.into(),
-        }
+        let (confirmation, failure, parts, messages, was_denied) = Default::default();
+        Handler { service, version, call, charge, confirmation, failure, parts, messages, was_denied }
     }
 
     pub fn end(self) {

@@ -7,17 +7,17 @@ use crate::service::Service;
 pub fn add(page: &mut Page, service: &Service) {
     let (mut counts, mut durations) = (Vec::new(), Vec::new());
     for MethodCounts { method, by_code, durations: took } in service.calls().by_method() {
-        counts.extend(by_code.into_iter().map(|(code, count)| ([method, code], count)));
+        counts.extend(by_code.into_iter().map(|(code, count)| ([method.into(), code.into()], count)));
         if took.count() > 0 {
             durations.push((method, took));
         }
     }
-    page.counters_by_two("requests", "Finished calls of clients", ["method", "code"], counts);
-    let refused = service.calls().refused().into_iter().map(|(reason, count)| (reason.into_owned(), count));
+    page.counters("requests", "Finished calls of clients", ["method", "code"], counts);
+    let refused = service.calls().refused().into_iter().map(|(reason, count)| ([reason.into_owned()], count));
     let help = "Failed calls of clients, by the reason in the error";
-    page.counters("refused_requests", help, "reason", refused.collect());
+    page.counters("refused_requests", help, ["reason"], refused);
     let help = "From the arrival of a request to its answer. Tails, scrubs and reads with wait_ms are left out";
-    page.durations_by("request_duration", help, "method", durations);
+    page.durations_by_method("request_duration", help, durations);
 
     let traffic = service.traffic();
     let (records, bytes) = traffic.produced.now();

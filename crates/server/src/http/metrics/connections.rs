@@ -19,8 +19,8 @@ pub fn add(page: &mut Page) {
     page.counter("memory_refusals", "Large requests that were refused for lack of memory", reservations().refused());
     let HandshakeCounts(counts) = handshake_counts();
     let help = "Connections that ended before their first request, because the TLS handshake failed";
-    let counts = counts.into_iter().map(|(reason, count)| (reason.to_owned(), count));
-    page.counters("failed_handshakes", help, "reason", counts.collect());
+    let counts = counts.into_iter().map(|(reason, count)| ([reason.to_owned()], count));
+    page.counters("failed_handshakes", help, ["reason"], counts);
     add_certificates(page, certificate_state());
     if let Some(numbers) = process_numbers() {
         add_process(page, numbers);
@@ -40,9 +40,9 @@ fn add_connections(page: &mut Page, counts: ConnectionCounts) {
 }
 
 fn add_certificates(page: &mut Page, CertificateState { expiries, rejected }: CertificateState) {
-    let expiries = expiries.into_iter().map(|(file, expiry)| (file.to_owned(), u64::try_from(expiry).unwrap_or(0)));
+    let expiries = expiries.into_iter().map(|(file, expiry)| ([file.to_owned()], u64::try_from(expiry).unwrap_or(0)));
     let help = "The Unix time at which the first certificate of a file expires";
-    page.gauges("certificate_expiry_timestamp_seconds", help, "certificate", expiries.collect());
+    page.gauges("certificate_expiry_timestamp_seconds", help, ["certificate"], expiries);
     let help = "How often changed certificates, keys or CAs were broken, so that the old ones stayed in use";
     page.counter("rejected_certificates", help, rejected);
 }

@@ -14,11 +14,8 @@ pub async fn add(page: &mut Page, node: &Monitor) {
     let help = "On the leader: dead bytes that it cannot free by itself";
     page.bytes("held_back", help, node.held_back().map_or(0, |held| held.dead_bytes));
     let (relocated_bytes, extents) = node.relocated();
-    page.counter(
-        "relocated_bytes",
-        "Live records that were stored again, so that old segments could go",
-        relocated_bytes,
-    );
+    let help = "Live records that were stored again, so that old segments could go";
+    page.counter("relocated_bytes", help, relocated_bytes);
     page.gauge("extents", "Stretches of relocated records. At 25,000, relocation ends", extents as u64);
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);

@@ -1,9 +1,8 @@
 //! The two text formats of Prometheus, and which one a client gets.
 
 use super::page::{Exemplars, Page};
-use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, header};
-use axum::response::Response;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse as _, Response};
 use prometheus_client::encoding::{prometheus_text, text};
 use seedlog_runtime::histogram::Exemplar;
 use std::fmt::Write as _;
@@ -20,10 +19,8 @@ impl Page {
     /// The page in the format that the client prefers.
     pub fn response(self, headers: &HeaderMap) -> Response {
         let format = Format::preferred(headers);
-        let mut response = Response::new(Body::from(format.encode(&self)));
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
-        response.headers_mut().insert(header::VARY, HeaderValue::from_static("accept"));
-        response
+        ([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], format.encode(&self))
+            .into_response()
     }
 }
 
@@ -103,6 +100,7 @@ fn series(line: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::http::HeaderValue;
 
     #[test]
     fn a_client_gets_the_format_that_it_prefers() {

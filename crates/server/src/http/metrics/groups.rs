@@ -17,15 +17,11 @@ pub fn add(page: &mut Page, service: &Service) {
     shown.sort_by_key(|(_, group)| group.generation.members.is_empty());
     shown.truncate(SERIES_MAX);
     let each = |value: fn(&seedlog_log::Generation) -> u64| {
-        shown.iter().map(|(name, group)| (name.to_string(), value(&group.generation))).collect()
+        shown.iter().map(move |(name, group)| ([name.to_string()], value(&group.generation)))
     };
-    page.gauges("group_members", "Members of a group", "group", each(|it| it.members.len() as u64));
-    page.gauges(
-        "group_generation",
-        "The generation of a group. Each rebalance adds 1",
-        "group",
-        each(|it| it.number.into()),
-    );
+    page.gauges("group_members", "Members of a group", ["group"], each(|it| it.members.len() as u64));
+    let help = "The generation of a group. Each rebalance adds 1";
+    page.gauges("group_generation", help, ["group"], each(|it| it.number.into()));
 
     let lags = shown.iter().flat_map(|(name, group)| {
         let mut by_topic: BTreeMap<&str, u64> = BTreeMap::new();
@@ -40,5 +36,5 @@ pub fn add(page: &mut Page, service: &Service) {
         by_topic.into_iter().map(|(topic, lag)| ([name.to_string(), topic.to_owned()], lag))
     });
     let help = "The records of a topic from the committed offsets of a group on";
-    page.gauges_by_two("group_lag_records", help, ["group", "topic"], lags.take(SERIES_MAX));
+    page.gauges("group_lag_records", help, ["group", "topic"], lags.take(SERIES_MAX));
 }

@@ -12,6 +12,10 @@ use std::fmt;
 /// Names and values.
 type Labels = Vec<(&'static str, String)>;
 
+/// For each sample, the values of its `N` labels and its count.
+pub trait Rows<const N: usize>: IntoIterator<Item = ([String; N], u64)> {}
+impl<const N: usize, T: IntoIterator<Item = ([String; N], u64)>> Rows<N> for T {}
+
 /// The exemplars of a metric, by the labels of a sample and the position of its bucket.
 pub type Exemplars = BTreeMap<(String, String), BTreeMap<usize, Exemplar>>;
 
@@ -87,29 +91,9 @@ impl Page {
         self.own.register(name, help, one(MetricType::Gauge, Value::Count(value)));
     }
 
-    /// One gauge for each value of a label.
-    pub fn gauges(&mut self, name: &str, help: &str, label: &'static str, values: Vec<(String, u64)>) {
-        self.own.register(name, help, by(MetricType::Gauge, label, values));
-    }
-
-    /// One gauge for each pair of values of two labels.
-    pub fn gauges_by_two(
-        &mut self,
-        name: &str,
-        help: &str,
-        labels: [&'static str; 2],
-        values: impl Iterator<Item = ([String; 2], u64)>,
-    ) {
-        let samples =
-            values.map(|(pair, value)| (labels.into_iter().zip(pair).collect(), Value::Count(value))).collect();
-        self.own.register(name, help, Samples { kind: MetricType::Gauge, samples });
-    }
-
-    /// One gauge for each partition of `topic`. The `values` begin with partition 0.
-    pub fn partition_gauges(&mut self, name: &str, help: &str, topic: &str, values: impl Iterator<Item = u64>) {
-        let labels = |number: usize| vec![("topic", topic.to_owned()), ("partition", number.to_string())];
-        let samples = values.enumerate().map(|(number, value)| (labels(number), Value::Count(value))).collect();
-        self.own.register(name, help, Samples { kind: MetricType::Gauge, samples });
+    /// One gauge for each combination of values of the `labels`.
+    pub fn gauges<const N: usize>(&mut self, name: &str, help: &str, labels: [&'static str; N], rows: impl Rows<N>) {
+        self.own.register(name, help, labelled(MetricType::Gauge, labels, rows));
     }
 
     /// The name ends in `_bytes`.
@@ -126,24 +110,9 @@ impl Page {
         self.own.register(name, help, one(MetricType::Counter, Value::Count(value)));
     }
 
-    /// One counter for each value of a label.
-    pub fn counters(&mut self, name: &str, help: &str, label: &'static str, values: Vec<(String, u64)>) {
-        self.own.register(name, help, by(MetricType::Counter, label, values));
-    }
-
-    /// One counter for each pair of values of two labels.
-    pub fn counters_by_two(
-        &mut self,
-        name: &str,
-        help: &str,
-        [first, second]: [&'static str; 2],
-        values: Vec<([&str; 2], u64)>,
-    ) {
-        let labelled = |([one, two], count): ([&str; 2], u64)| {
-            (vec![(first, one.to_owned()), (second, two.to_owned())], Value::Count(count))
-        };
-        let samples = values.into_iter().map(labelled).collect();
-        self.own.register(name, help, Samples { kind: MetricType::Counter, samples });
+    /// One counter for each combination of values of the `labels`.
+    pub fn counters<const N: usize>(&mut self, name: &str, help: &str, labels: [&'static str; N], rows: impl Rows<N>) {
+        self.own.register(name, help, labelled(MetricType::Counter, labels, rows));
     }
 
     /// The name ends in `_bytes_total`.
@@ -161,19 +130,13 @@ impl Page {
         self.own.register_with_unit(name, help, Unit::Seconds, samples);
     }
 
-    /// One histogram of durations for each value of a label. The name ends in `_seconds`.
-    pub fn durations_by(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &'static str,
-        values: Vec<(&'static str, Distribution)>,
-    ) {
+    /// One histogram of durations for each method. The name ends in `_seconds`.
+    pub fn durations_by_method(&mut self, name: &str, help: &str, values: Vec<(&'static str, Distribution)>) {
         let mut samples = Vec::new();
         for (value, distribution) in values {
-            let series = (format!("seedlog_{name}_seconds_bucket"), format!("{label}=\"{value}\""));
+            let series = (format!("seedlog_{name}_seconds_bucket"), format!("method=\"{value}\""));
             self.exemplars.insert(series, distribution.exemplars.clone());
-            samples.push((vec![(label, value.to_owned())], Value::Distribution(distribution)));
+            samples.push((vec![("method", value.to_owned())], Value::Distribution(distribution)));
         }
         let samples = Samples { kind: MetricType::Histogram, samples };
         self.own.register_with_unit(name, help, Unit::Seconds, samples);
@@ -199,7 +162,7 @@ fn one(kind: MetricType, value: Value) -> Samples {
     Samples { kind, samples: vec![(Labels::new(), value)] }
 }
 
-fn by(kind: MetricType, label: &'static str, values: Vec<(String, u64)>) -> Samples {
-    let samples = values.into_iter().map(|(value, count)| (vec![(label, value)], Value::Count(count))).collect();
-    Samples { kind, samples }
+fn labelled<const N: usize>(kind: MetricType, labels: [&'static str; N], rows: impl Rows<N>) -> Samples {
+    let sample = |(values, count)| (labels.into_iter().zip(values).collect(), Value::Count(count));
+    Samples { kind, samples: rows.into_iter().map(sample).collect() }
 }

@@ -25,11 +25,9 @@ pub fn add(page: &mut Page, service: &Service) {
 }
 
 fn add_position(page: &mut Page, status: &Status) {
-    page.flag(
-        "is_leader",
-        "Whether the node is the leader, as far as it knows: a node with a stalled disk may not know its successor",
-        status.role == Role::Leader,
-    );
+    let help =
+        "Whether the node is the leader, as far as it knows: a node with a stalled disk may not know its successor";
+    page.flag("is_leader", help, status.role == Role::Leader);
     page.gauge("term", "The current Raft term", status.term);
     let indexes = [
         ("last_index", "The index of the last entry in the node's Raft log", status.last_index),
@@ -51,10 +49,10 @@ fn add_peers(page: &mut Page, status: &Status, is_reachable: impl Fn(u64) -> boo
     let peers = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let end = status.last_index.map_or(0, |last| last + 1);
     let lag = |peer: &Member| end.saturating_sub(peer.matched_index.map_or(0, |matched| matched + 1));
-    let lags = peers().map(|peer| (shown_name(peer, status), lag(peer)));
-    page.gauges("peer_lag_entries", "On the leader: entries that another member lacks", "peer", lags.collect());
-    let reachable = peers().map(|peer| (shown_name(peer, status), is_reachable(peer.node_id).into()));
-    page.gauges("peer_reachable", "On the leader: whether another member answers", "peer", reachable.collect());
+    let lags = peers().map(|peer| ([shown_name(peer, status)], lag(peer)));
+    page.gauges("peer_lag_entries", "On the leader: entries that another member lacks", ["peer"], lags);
+    let reachable = peers().map(|peer| ([shown_name(peer, status)], is_reachable(peer.node_id).into()));
+    page.gauges("peer_reachable", "On the leader: whether another member answers", ["peer"], reachable);
 }
 
 /// The member's name, or its id if it has no name of its own.
@@ -68,8 +66,8 @@ pub fn add_gossip(page: &mut Page, view: &GossipView) {
     if view.servers.is_empty() {
         return;
     }
-    let dropped = view.dropped.iter().map(|(reason, count)| ((*reason).to_owned(), *count));
-    page.counters("dropped_datagrams", "Datagrams of gossip that the node dropped", "reason", dropped.collect());
+    let dropped = view.dropped.iter().map(|(reason, count)| ([(*reason).to_owned()], *count));
+    page.counters("dropped_datagrams", "Datagrams of gossip that the node dropped", ["reason"], dropped);
     let count = |liveness: Liveness| {
         let servers = view.servers.iter().filter_map(|server| server.gossip.as_ref());
         servers.filter(|gossip| gossip.liveness() == liveness).count() as u64
@@ -79,9 +77,9 @@ pub fn add_gossip(page: &mut Page, view: &GossipView) {
         ("suspect", view.suspects),
         ("down", count(Liveness::Dead)),
     ];
-    let members = members.map(|(state, count)| (state.to_owned(), count)).to_vec();
+    let members = members.map(|(state, count)| ([state.to_owned()], count));
     let help = "Nodes that gossip knows, with this one. Those that said goodbye are left out";
-    page.gauges("gossip_members", help, "state", members);
+    page.gauges("gossip_members", help, ["state"], members);
     let help = "How often this node or another one suspected a node because it did not answer";
     page.counter("gossip_suspicions", help, view.suspicions);
 }

@@ -1,6 +1,6 @@
 use super::connections::VERSION;
 use super::topics::NAMED_MAX;
-use crate::call::{Call, Method};
+use crate::call::Method;
 use crate::endpoints::{Endpoints, Stage};
 use crate::http::answer::tests::text;
 use crate::http::hosts::Hosts;
@@ -276,7 +276,7 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
         assert!(refused.status().is_client_error());
     }
     let traceparent = format!("00-{:032x}-{:016x}-01", 0xABC, 1);
-    drop(Call::begin(&service, Method::Produce, |name| (name == TRACEPARENT).then_some(&*traceparent)));
+    drop(service.begin_call(Method::Produce, |name| (name == TRACEPARENT).then_some(&*traceparent)));
     let text = scrape(Stage::Serving(service.clone())).await;
     for (name, wanted) in [
         (r#"seedlog_requests_total{method="Produce",code="OK"}"#, 1.0),

@@ -32,27 +32,27 @@ pub fn add(page: &mut Page, service: &Service) {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     page.gauge("slowest_tail_lag_records", help, partitions.map(lag).max().unwrap_or(0));
 
-    page.gauges("topic_partitions", "Partitions of a topic", "topic", sums(&topics, |_| 1));
+    page.gauges("topic_partitions", "Partitions of a topic", ["topic"], sums(&topics, |_| 1));
     let kept = sums(&topics, |it| it.next_offset - it.first_offset);
-    page.gauges("topic_kept_records", "Records that a topic has now", "topic", kept);
+    page.gauges("topic_kept_records", "Records that a topic has now", ["topic"], kept);
     let help = "The size of the records that a topic has now. An estimate after a trim";
-    page.gauges("topic_kept_bytes", help, "topic", sums(&topics, |it| it.kept_bytes));
+    page.gauges("topic_kept_bytes", help, ["topic"], sums(&topics, |it| it.kept_bytes));
     let help = "The sum of the next offsets of a topic's partitions";
-    page.counters("topic_appended_records", help, "topic", sums(&topics, |it| it.next_offset));
+    page.counters("topic_appended_records", help, ["topic"], sums(&topics, |it| it.next_offset));
     let help = "The size of all records that a topic has ever got";
-    page.counters("topic_appended_bytes", help, "topic", sums(&topics, |it| it.appended_bytes));
+    page.counters("topic_appended_bytes", help, ["topic"], sums(&topics, |it| it.appended_bytes));
     let help = "How many records the slowest tail of each partition is behind, summed for a topic";
-    page.gauges("topic_tail_lag_records", help, "topic", sums(&topics, lag));
+    page.gauges("topic_tail_lag_records", help, ["topic"], sums(&topics, lag));
 }
 
 /// The sum of `value` over the partitions, for each label.
-fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<(String, u64)> {
+fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<([String; 1], u64)> {
     // A mirror can begin a partition at any offset.
     let add = u64::saturating_add;
     let sum = |topics: &[TopicInfo]| topics.iter().flat_map(|topic| &topic.partitions).map(&value).fold(0, add);
     let (named, others) = topics.split_at(topics.len().min(NAMED_MAX));
-    let named = named.iter().map(|topic| (topic.name.clone(), sum(std::slice::from_ref(topic))));
-    named.chain((!others.is_empty()).then(|| (OTHERS.to_owned(), sum(others)))).collect()
+    let named = named.iter().map(|topic| ([topic.name.clone()], sum(std::slice::from_ref(topic))));
+    named.chain((!others.is_empty()).then(|| ([OTHERS.to_owned()], sum(others)))).collect()
 }
 
 /// `GET /metrics?topic=NAME`. The answer repeats no series of `/metrics`, so that Prometheus can scrape both.
@@ -65,7 +65,9 @@ pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Resu
     let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
     let mut page = Page::new();
     let mut add = |metric, help, value: fn(&PartitionState) -> u64| {
-        page.partition_gauges(metric, help, name, topic.partitions.iter().map(value));
+        let values = topic.partitions.iter().map(value).enumerate();
+        let rows = values.map(|(number, value)| ([name.to_owned(), number.to_string()], value));
+        page.gauges(metric, help, ["topic", "partition"], rows);
     };
     add("partition_first_offset", "The offset of the first record of a partition", |it| it.first_offset);
     add("partition_next_offset", "The offset of the next record of a partition", |it| it.next_offset);
