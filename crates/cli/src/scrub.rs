@@ -3,7 +3,6 @@
 use crate::connect::{self, Connection, Found};
 use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
-use crate::size::Size;
 use seedlog_client::ScrubResponse;
 use serde_json::json;
 use std::process::ExitCode;
@@ -45,7 +44,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
 }
 
 fn as_text(ScrubResponse { bytes, damaged_segments, repaired_segments, lost, .. }: &ScrubResponse) -> String {
-    let read = Size(*bytes);
+    let read = indicatif::DecimalBytes(*bytes);
     let mut text = match damaged_segments {
         0 => format!("{read} read, no damage\n"),
         damaged => format!("{read} read; damaged segments: {damaged}, repaired: {repaired_segments}\n"),

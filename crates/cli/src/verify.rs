@@ -156,7 +156,7 @@ fn as_text(report: &Report) -> String {
     }
     let found = report.damage.len() + report.damaged_files.len();
     let _ = match found {
-        0 => writeln!(out, "sound: no damage in {} segments", report.segments.len()),
+        0 => writeln!(out, "sound: no damage in {}", output::counted(report.segments.len() as u64, "segment")),
         1 => writeln!(out, "damaged: 1 place; nothing was changed"),
         _ => writeln!(out, "damaged: {found} places; nothing was changed"),
     };

@@ -16,6 +16,7 @@ mod decode;
 mod diagnose;
 mod endpoints;
 mod error;
+mod findings;
 mod groups;
 mod grpc;
 mod guard;

@@ -31,7 +31,7 @@ impl Service {
         for server in &mut servers {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
-                server.problems = crate::diagnose::problems(self.monitor());
+                server.problems = crate::findings::problems(self.monitor());
                 server.held_back = self.held_back();
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);

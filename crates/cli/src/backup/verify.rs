@@ -33,10 +33,11 @@ pub async fn run(args: VerifyBackup, format: Output) -> Exit {
         "bytes": bytes,
     });
     let text = format!(
-        "sound: {bytes} bytes in {chunks} chunks\n\
+        "sound: {bytes} bytes in {}\n\
          taken    {}\n\
          cluster  {cluster_id}\n\
          missed   {missed_records} records between two backups\n\n{}",
+        output::counted(chunks as u64, "chunk"),
         moment::shown(taken_ms as i64),
         table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], topics.iter().flat_map(rows)),
     );

@@ -21,7 +21,7 @@ impl Client {
             "POST /v1/topics/default/records HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );
-        self.0.write_all((head + &body).as_bytes()).unwrap();
+        self.0.write_all((head + &*body).as_bytes()).unwrap();
         let mut answer = Vec::new();
         while !answer.ends_with(b"}\n") {
             let mut more = [0; 4096];

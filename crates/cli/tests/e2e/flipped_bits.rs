@@ -94,6 +94,6 @@ fn a_value_that_changes_between_two_nodes_is_refused_and_sent_again() {
             assert_eq!(kept["records"][0]["value_text"], *value, "{kept}");
         }
     }
-    let said = first.stderr() + &second.stderr();
+    let said = first.stderr() + &*second.stderr();
     assert!(said.contains("refused entries of the leader") && said.contains("arrived damaged"), "{said}");
 }

@@ -34,7 +34,7 @@ fn the_key_is_replaced_under_load_and_a_node_with_another_key_stays_outside() {
     let _outside = Process::start("node-3", &mut outside);
     within(SOON, || one.stderr().contains("gossip drops datagrams of a node").then_some(()));
 
-    for (step, keys) in [key(1) + &key(2), key(2) + &key(1), key(2)].into_iter().enumerate() {
+    for (step, keys) in [key(1) + &*key(2), key(2) + &*key(1), key(2)].into_iter().enumerate() {
         for (node, file) in [(&one, &files[0]), (&two, &files[1])] {
             std::fs::write(file, &keys).unwrap();
             let uses = |node: &Node| node.stderr().matches("gossip uses its new keys").count() > step;

@@ -97,7 +97,7 @@ impl State {
     /// Applies the next entry.
     ///
     /// # Errors
-    /// If the payload does not decode. The state is unchanged then. Servers check a payload before they propose it, so
+    /// If the payload does not decode. The state is unchanged then. Nodes check a payload before they propose it, so
     /// this means damage, or an entry from a newer version.
     pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
         Ok(self.apply_step(entry, self.decide(entry)?))

@@ -1,7 +1,7 @@
 //! `/v1/groups`: lists, describes and deletes consumer groups, and reads and commits their offsets.
 
 use super::answer;
-use super::body::{Optional, json};
+use super::body::{Object, Optional, json};
 use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::whole::Whole;
@@ -20,7 +20,7 @@ const COMMIT: &str = r#"{"offsets":[{"topic":"orders","partition":<number>,"offs
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CommitIn {
-    offsets: Vec<OffsetIn>,
+    offsets: Vec<Object<OffsetIn>>,
 }
 
 #[derive(Deserialize)]
@@ -137,7 +137,7 @@ fn to_commit(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
         let topic_id = topic_id.number();
         TopicOffsets { topic, topic_id, partitions: vec![PartitionOffset { partition, offset, metadata }] }
     };
-    Ok(offsets.into_iter().map(of_topic).collect())
+    Ok(offsets.into_iter().map(|Object(offset)| of_topic(offset)).collect())
 }
 
 /// The name of a group may have any character, so the path has it in percent-encoding.

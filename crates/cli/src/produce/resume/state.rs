@@ -56,12 +56,10 @@ pub fn path_of(input: &Path) -> PathBuf {
     input.with_added_extension("seedlog")
 }
 
-/// The file that `input` names, so that a file and each symbolic link to it have one state. A link that has a state of
-/// its own keeps it: without that state, its lines would be appended again.
+/// The file that `input` names, so that a file and each symbolic link to it have one state.
 pub fn resolve_link(input: PathBuf) -> PathBuf {
-    let is_resolved = input.is_symlink() && path_of(&input).symlink_metadata().is_err();
     // Opening a broken link reports the error.
-    if is_resolved { input.canonicalize().unwrap_or(input) } else { input }
+    if input.is_symlink() { input.canonicalize().unwrap_or(input) } else { input }
 }
 
 impl StateFile {
