@@ -1,14 +1,14 @@
 //! Runs servers and clients as separate processes, so that none shares a heap or a runtime with another. All of them
 //! end with the benchmark, even if it is killed.
 
-use crate::args::Shape;
 use crate::error::{BenchError, io};
 use crate::figures::Figures;
-use std::io::{BufRead, BufReader, Read};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek as _};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// Much longer than the largest log takes to open.
@@ -21,7 +21,7 @@ pub struct Server {
     pids: Vec<u32>,
     program: String,
     /// What the server wrote to stderr, shown if it fails.
-    complaints: Arc<Mutex<String>>,
+    stderr: File,
     pub addr: String,
     /// The time from the start of the process until it was ready.
     pub ready_after: Duration,
@@ -47,6 +47,19 @@ pub struct Programs {
     pub redis: Option<PathBuf>,
 }
 
+impl Programs {
+    pub fn find(seedlog: &Path) -> Result<Programs, BenchError> {
+        let bench = std::env::current_exe().map_err(io("the path of this program"))?;
+        Ok(Programs { seedlog: seedlog.to_owned(), bench, redis: in_path("redis-server") })
+    }
+}
+
+/// Finds a program in PATH.
+pub fn in_path(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    std::env::split_paths(&path).map(|dir| dir.join(program)).find(|candidate| candidate.is_file())
+}
+
 impl Server {
     pub fn echo(programs: &Programs) -> Result<Server, BenchError> {
         let mut command = Command::new(&programs.bench);
@@ -58,7 +71,7 @@ impl Server {
         Server::node_as(Command::new(&programs.seedlog), data_dir, &[])
     }
 
-    /// Starts a node that creates its certificates in `data_dir`, see [`with_tls`].
+    /// Starts a node that creates its certificates in `data_dir`, see [`crate::load::with_tls`].
     pub fn node_with_tls(programs: &Programs, data_dir: &Path) -> Result<Server, BenchError> {
         Server::node_as(Command::new(&programs.seedlog), data_dir, &["--tls"])
     }
@@ -112,11 +125,11 @@ impl Server {
         let started = Instant::now();
         let mut server = Server::spawn(command.stdout(Stdio::piped()), program)?;
         let stdout = server.child.stdout.take().expect("it was piped");
-        let (said, lines) = mpsc::channel();
+        let (sender, lines) = mpsc::channel();
         // Read the output to its end, so that the server never blocks on a full pipe.
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                let _ = said.send(line);
+                let _ = sender.send(line);
             }
         });
         let deadline = started + READY_MAX;
@@ -154,21 +167,11 @@ impl Server {
     fn spawn(command: &mut Command, program: &str) -> Result<Server, BenchError> {
         let program = program.to_owned();
         end_with_parent(command);
-        let child = command.stderr(Stdio::piped()).spawn();
-        let mut child = child.map_err(|error| BenchError::Start { program: program.clone(), error })?;
-        let mut stderr = child.stderr.take().expect("it was piped");
-        let complaints = Arc::new(Mutex::new(String::new()));
-        std::thread::spawn({
-            let complaints = complaints.clone();
-            move || {
-                let mut bytes = [0; 4096];
-                while let Ok(read @ 1..) = stderr.read(&mut bytes) {
-                    complaints.lock().expect("no holder panics").push_str(&String::from_utf8_lossy(&bytes[..read]));
-                }
-            }
-        });
+        let failed = |error| BenchError::Start { program: program.clone(), error };
+        let stderr = tempfile::tempfile().map_err(failed)?;
+        let child = command.stderr(stderr.try_clone().map_err(failed)?).spawn().map_err(failed)?;
         let pids = vec![child.id()];
-        Ok(Server { child, pids, program, complaints, addr: String::new(), ready_after: Duration::ZERO })
+        Ok(Server { child, pids, program, stderr, addr: String::new(), ready_after: Duration::ZERO })
     }
 
     pub fn pid(&self) -> u32 {
@@ -182,11 +185,6 @@ impl Server {
             Some(status) => Err(self.ended(status)),
             None => Ok(()),
         }
-    }
-
-    /// The server's processor time, user and system. `None` if the system does not provide it.
-    fn cpu(&self) -> Option<Duration> {
-        self.pids.iter().map(|pid| cpu(*pid)).sum()
     }
 
     /// Runs `client` against this server, and adds the server's processor time per record to the figures.
@@ -204,7 +202,8 @@ impl Server {
     }
 
     fn ended(&self, status: ExitStatus) -> BenchError {
-        let stderr = self.complaints.lock().expect("no holder panics").trim_end().to_owned();
+        let stderr = (&self.stderr).rewind().and_then(|()| std::io::read_to_string(&self.stderr));
+        let stderr = stderr.unwrap_or_default().trim_end().to_owned();
         BenchError::Ended { program: self.program.clone(), status: status.to_string(), stderr }
     }
 }
@@ -219,20 +218,16 @@ impl Drop for Server {
 
 /// Runs `client` against these servers, and adds their total processor time per record to the figures.
 pub fn measured(servers: &[Server], client: &mut Command) -> Result<Figures, BenchError> {
-    let cpu = || servers.iter().map(Server::cpu).sum::<Option<Duration>>();
+    let cpu = || servers.iter().flat_map(|server| &server.pids).map(|pid| cpu(*pid)).sum::<Option<Duration>>();
     let before = cpu();
     let mut figures: Figures = finished(client)?;
     let records = figures.records + figures.warm_up_records;
-    figures.server_cpu_us = match (before, cpu()) {
-        (Some(before), Some(after)) if records > 0 => {
-            Some(after.saturating_sub(before).as_secs_f64() * 1e6 / records as f64)
-        }
-        _ => None,
-    };
+    let used = before.zip(cpu()).filter(|_| records > 0).map(|(before, after)| after.saturating_sub(before));
+    figures.server_cpu_us = used.map(|used| used.as_secs_f64() * 1e6 / records as f64);
     Ok(figures)
 }
 
-/// The processor time of a process, user and system.
+/// The processor time of a process, user and system. `None` if the system does not provide it.
 fn cpu(pid: u32) -> Option<Duration> {
     let mut id = 0;
     // SAFETY: the call only fills in `id`.
@@ -265,29 +260,23 @@ fn end_with_parent(_: &mut Command) {}
 
 /// Finds a port on the loopback interface that is free, together with the ports at these distances from it.
 pub fn free_ports(distances: &[u16]) -> Result<u16, BenchError> {
-    const TRIED: usize = 100;
-    let mut failed = None;
-    for _ in 0..TRIED {
-        let bound = TcpListener::bind("127.0.0.1:0").and_then(|any| any.local_addr()).and_then(|first| {
-            let ports = distances.iter().map(|distance| first.port().checked_add(*distance));
-            let all = ports.map(|port| TcpListener::bind(("127.0.0.1", port.unwrap_or(0))));
-            all.collect::<Result<Vec<_>, _>>().map(|_| first.port())
-        });
-        match bound {
-            Ok(first) if distances.iter().all(|distance| first.checked_add(*distance).is_some()) => return Ok(first),
-            Ok(_) => {}
-            Err(error) => failed = Some(error),
+    const TRIES: usize = 100;
+    let try_once = || {
+        let first = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        for distance in distances {
+            TcpListener::bind(("127.0.0.1", first.checked_add(*distance).ok_or(std::io::ErrorKind::AddrInUse)?))?;
         }
-    }
-    Err(io("free ports on 127.0.0.1")(failed.unwrap_or_else(|| std::io::ErrorKind::AddrInUse.into())))
+        Ok(first)
+    };
+    (1..TRIES).fold(try_once(), |found, _| found.or_else(|_| try_once())).map_err(io("free ports on 127.0.0.1"))
 }
 
-/// Runs a program to its end.
-pub fn succeeded(command: &mut Command) -> Result<(), BenchError> {
+/// Runs a program to its end, and returns its stdout.
+pub fn succeeded(command: &mut Command) -> Result<Vec<u8>, BenchError> {
     let program = format!("{command:?}");
     let output = command.output().map_err(|error| BenchError::Start { program: program.clone(), error })?;
     if output.status.success() {
-        return Ok(());
+        return Ok(output.stdout);
     }
     let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
     Err(BenchError::Ended { program, status: output.status.to_string(), stderr })
@@ -295,91 +284,10 @@ pub fn succeeded(command: &mut Command) -> Result<(), BenchError> {
 
 /// Runs a client to its end and returns its figures.
 pub fn finished(client: &mut Command) -> Result<Figures, BenchError> {
-    let program = format!("{client:?}");
-    let output = client.stdin(Stdio::null()).output();
-    let output = output.map_err(|error| BenchError::Start { program: program.clone(), error })?;
-    if !output.status.success() {
-        let stderr = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
-        return Err(BenchError::Ended { program, status: output.status.to_string(), stderr });
-    }
-    serde_json::from_slice(&output.stdout).map_err(|_| BenchError::Unexpected {
-        program,
-        said: String::from_utf8_lossy(&output.stdout).into_owned(),
+    let stdout = succeeded(client.stdin(Stdio::null()))?;
+    serde_json::from_slice(&stdout).map_err(|_| BenchError::Unexpected {
+        program: format!("{client:?}"),
+        output: String::from_utf8_lossy(&stdout).into_owned(),
         wanted: "what was measured, as JSON",
     })
-}
-
-/// The load that a client generates.
-#[derive(Debug, Clone, Copy)]
-pub struct Load {
-    pub shape: Shape,
-    pub in_flight: u32,
-    pub size: u32,
-    /// The number of records in a request, or in a message of a tail.
-    pub batch: u32,
-    pub seconds: Duration,
-}
-
-const WARM_UP: &str = "0.3";
-
-impl Load {
-    /// A client of this program.
-    pub fn of(&self, programs: &Programs, client: &str, addr: &str) -> Command {
-        let mut command = Command::new(&programs.bench);
-        let shape = match self.shape {
-            Shape::Unary => "unary",
-            Shape::Stream => "stream",
-            Shape::Consume => "consume",
-        };
-        command.args([client, "--warm-up", WARM_UP, "--shape", shape, "--batch", &self.batch.to_string()]);
-        command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
-        command.args(["--seconds", &self.seconds.as_secs_f64().to_string()]);
-        command
-    }
-
-    pub fn seedlog(&self, programs: &Programs, addr: &str) -> Command {
-        let mode = match (self.shape, self.batch) {
-            (Shape::Unary, _) => "unary",
-            (Shape::Stream, 1) => "stream",
-            (Shape::Stream, _) => "batch",
-            (Shape::Consume, _) => "consume",
-        };
-        let mut command = self.seedlog_in_mode(programs, addr, mode);
-        if let "batch" | "consume" = mode {
-            command.args(["--batch", &self.batch.to_string()]);
-        }
-        command
-    }
-
-    /// `mode` is one of `seedlog bench`.
-    pub fn seedlog_in_mode(&self, programs: &Programs, addr: &str, mode: &str) -> Command {
-        let mut command = seedlog_bench(programs);
-        command.args(["--mode", mode, "--duration", &self.seconds.as_secs_f64().to_string(), "--warm-up", WARM_UP]);
-        command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
-        command
-    }
-}
-
-/// Appends `records` records, `batch` per request.
-pub fn fill(programs: &Programs, addr: &str, records: u64, size: u32, batch: u32) -> Result<Figures, BenchError> {
-    let mut command = seedlog_bench(programs);
-    command.args(["--warm-up", "0", "--addr", addr, "--count", &records.to_string(), "--size", &size.to_string()]);
-    match batch {
-        1 => command.args(["--mode", "stream", "--in-flight", "256"]),
-        batch => command.args(["--mode", "batch", "--in-flight", "16", "--batch", &batch.to_string()]),
-    };
-    finished(&mut command)
-}
-
-/// Lets a client use the certificates that a node with TLS created in `data_dir`.
-pub fn with_tls<'a>(client: &'a mut Command, data_dir: &Path) -> &'a mut Command {
-    let file = |name| data_dir.join("certs").join(name);
-    client.env("SEEDLOG_TLS_CA", file("ca.pem"));
-    client.env("SEEDLOG_TLS_CERT", file("root-client.pem")).env("SEEDLOG_TLS_KEY", file("root-client-key.pem"))
-}
-
-pub fn seedlog_bench(programs: &Programs) -> Command {
-    let mut command = Command::new(&programs.seedlog);
-    command.args(["bench", "--output", "json"]);
-    command
 }

@@ -16,8 +16,10 @@ mod decode;
 mod diagnose;
 mod endpoints;
 mod error;
+mod findings;
 mod groups;
 mod grpc;
+mod guard;
 #[cfg(not(madsim))]
 mod health;
 mod held_back;

@@ -6,13 +6,13 @@ mod figures;
 mod load;
 mod target;
 
-use crate::failure::{self, Failure};
+use crate::failure::{self, Exit, Failure};
 use crate::output::{self, Output};
 use crate::signals::Signals;
 use args::{Bench, Mode, Shape};
 use budget::{Budget, Until};
 use figures::{Figures, Recorder};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use load::Clients;
 use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options, Topic, TopicChange};
 use seedlog_runtime::clock;
@@ -45,25 +45,23 @@ struct Report {
     figures: Figures,
 }
 
-pub async fn run(args: Bench, format: Output) -> Result<ExitCode, Failure> {
+pub async fn run(args: Bench, format: Output) -> Exit {
     let shape = args.shape()?;
     let signals = Signals::install()?;
-    let own = match args.addr {
-        Some(_) => None,
-        None => Some(OwnNode::start(args.data_dir.as_deref()).await?),
+    let (addr, own) = match &args.addr {
+        Some(addr) => (addr.clone(), None),
+        None => {
+            let own = OwnNode::start(args.data_dir.as_deref()).await?;
+            (own.agent.rpc_addr().to_string(), Some(own))
+        }
     };
-    let addr = match (&args.addr, &own) {
-        (Some(addr), _) => addr.clone(),
-        (None, Some(own)) => own.addr(),
-        (None, None) => unreachable!("without an address the command starts a node"),
-    };
-    let file_system = own.as_ref().and_then(|own| target::file_system(own.dir()));
+    let file_system = own.as_ref().and_then(|own| target::file_system(own.dir.path()));
     if file_system.as_deref() == Some("tmpfs") {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }
     let measured = measure(&args, shape, addr, file_system, signals).await;
     if let Some(own) = own {
-        own.shutdown().await;
+        own.agent.shutdown().await;
     }
     let report = measured?;
     let done = output::result(format, &report, &figures::table(&report.shape, &report.figures))?;
@@ -94,9 +92,9 @@ async fn measure(
         continue_on_error: false,
         tail_records_max: shape.batch_records,
     };
-    let server = Client::connect_with(&addr, options)?.topic(&args.topic);
+    let node = Client::connect_with(&addr, options)?.topic(&args.topic);
     let topic = seedlog_runtime::select! {
-        topic = open_topic(&server, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
+        topic = open_topic(&node, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
         () = signals.next() => return Err(nothing_measured()),
     };
     if let Some(wanted) = args.partitions.filter(|wanted| *wanted as usize != topic.partitions.len()) {
@@ -106,7 +104,7 @@ async fn measure(
         )));
     }
     let clients = Clients {
-        server: server.topic_id(topic.id),
+        node: node.topic_id(topic.id),
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
@@ -175,7 +173,7 @@ impl Driver {
             seedlog_runtime::select! {
                 done = &mut loading => break done,
                 () = self.signals.next() => {
-                    // The second signal, or no server that answers: do not wait for the answers.
+                    // The second signal, or no node that answers: do not wait for the answers.
                     if std::mem::replace(&mut interrupted, true) || budget.records_done() == 0 {
                         return Err(nothing_measured());
                     }
@@ -209,7 +207,7 @@ impl Driver {
         if filled.interrupted {
             return Err(nothing_measured());
         }
-        let topic = self.clients.server.info().await.map_err(|error| self.failure(error))?;
+        let topic = self.clients.node.info().await.map_err(|error| self.failure(error))?;
         self.clients.partitions = topic.partitions.into();
         Ok(())
     }
@@ -232,16 +230,12 @@ fn nothing_measured() -> Failure {
     Failure::with_exit_code(failure::INTERRUPTED, "interrupted before anything was measured")
 }
 
-/// indicatif draws only on a terminal.
 fn progress(what: &'static str, until: Until) -> ProgressBar {
     let length = match until {
         Until::Elapsed(duration) => duration.as_millis() as u64,
         Until::Records(records) => records,
     };
-    let bar = ProgressBar::new(length);
-    bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(10));
-    bar.set_prefix(what);
-    bar.with_style(ProgressStyle::with_template("{prefix} {bar:40} {msg}").expect("the template is constant"))
+    crate::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
 }
 
 fn advance(bar: &ProgressBar, until: Until, budget: &Budget) {

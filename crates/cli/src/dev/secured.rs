@@ -1,8 +1,8 @@
 //! `seedlog dev --tls`: the certificates of the nodes, and how clients use them.
 
-use crate::agent::security::{Security, flags_for};
 use crate::certs;
 use crate::failure::Failure;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The CA, and the certificate and the key of a client that may do everything.
@@ -10,7 +10,7 @@ const CLIENT: [&str; 3] = ["ca.pem", "root-client.pem", "root-client-key.pem"];
 
 /// A directory as `seedlog certs init` makes it.
 pub struct Secured {
-    dir: PathBuf,
+    pub dir: PathBuf,
 }
 
 impl Secured {
@@ -23,16 +23,6 @@ impl Secured {
         Ok(Secured { dir })
     }
 
-    /// The settings of a node.
-    pub fn security(&self) -> Security {
-        Security::in_dir(&self.dir)
-    }
-
-    /// The flags of `seedlog agent`.
-    pub fn arguments(&self) -> Vec<String> {
-        flags_for(&self.dir)
-    }
-
     /// The flags with which a client may do everything.
     pub fn client_tls(&self) -> crate::tls::Tls {
         let [tls_ca, tls_cert, tls_key] = CLIENT.map(|name| Some(self.dir.join(name)));
@@ -40,11 +30,27 @@ impl Secured {
     }
 
     /// Lines to copy into a shell: all client commands then use TLS.
-    pub fn exports(&self) -> String {
+    fn exports(&self) -> String {
         let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name).display().to_string());
         format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
     }
+}
 
-    /// The flags of curl, after these lines.
-    pub const CURL: &str = "--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY";
+/// Commands that append a record at one node and read it at another. A node's addresses are those of gRPC and HTTP.
+pub fn curl_lines(
+    append: (SocketAddr, SocketAddr),
+    read: (SocketAddr, SocketAddr),
+    secured: Option<&Secured>,
+) -> String {
+    let curl = |(rpc, http): (SocketAddr, SocketAddr)| match secured {
+        Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
+        None => http.to_string(),
+    };
+    let exports = secured.map_or_else(String::new, |secured| format!("  {}\n", secured.exports()));
+    format!(
+        "{exports}  curl -X POST {} -d '{{\"record\":{{\"value\":\"TGV0J3MgR28gIzEK\"}}}}'\n  \
+         curl -X GET {} -d '{{\"offset\":0}}'\n",
+        curl(append),
+        curl(read)
+    )
 }

@@ -56,6 +56,12 @@ pub fn path_of(input: &Path) -> PathBuf {
     input.with_added_extension("seedlog")
 }
 
+/// The file that `input` names, so that a file and each symbolic link to it have one state.
+pub fn resolve_link(input: PathBuf) -> PathBuf {
+    // Opening a broken link reports the error.
+    if input.is_symlink() { input.canonicalize().unwrap_or(input) } else { input }
+}
+
 impl StateFile {
     /// Locks and reads the state of the file `input`, if there is one.
     ///
