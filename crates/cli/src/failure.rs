@@ -50,7 +50,7 @@ impl Failure {
         let is_refusal = match &error {
             Error::Server(ApiError::PermissionDenied { .. }) => true,
             Error::Status { code: Code::PermissionDenied | Code::Unauthenticated | Code::Cancelled, .. } => true,
-            Error::Status { code: Code::Unavailable, message } => message.starts_with("the node"),
+            Error::Status { code: Code::Unavailable, message } => message.starts_with("the server"),
             _ => false,
         };
         let failure = Failure::new(match &error {
@@ -59,7 +59,7 @@ impl Failure {
                 format!("{addr} needs TLS: see --tls-ca, --tls-cert and --tls-key")
             }
             // The handshake has failed, so a node is running there.
-            Error::Status { code: Code::Unavailable, message } if message.starts_with("the node") => {
+            Error::Status { code: Code::Unavailable, message } if message.starts_with("the server") => {
                 format!("cannot reach {addr}: {message}")
             }
             Error::Status { code: Code::Unavailable, message } => {

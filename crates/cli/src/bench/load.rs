@@ -167,7 +167,7 @@ async fn tail(
                 let record = tail
                     .next()
                     .await
-                    .ok_or(Error::StreamBroken { why: "the server has ended the stream".to_owned() })??;
+                    .ok_or(Error::StreamBroken { why: "the node has ended the stream".to_owned() })??;
                 bytes += record.value.len() as u64;
             }
             recorder.call(made.elapsed(), records, bytes);

@@ -65,7 +65,7 @@ fn retention_is_set_shown_and_taken_back() {
     for (args, wanted) in [
         (&["topic", "set", "default", "--max-age", "0s"][..], "a limit of 0 would keep no records"),
         (&["topic", "set", "default", "--max-age", "7"], "such as 7d, 12h or 1h30m"),
-        (&["topic", "set", "default", "--max-bytes", "many"], "a whole number of bytes"),
+        (&["topic", "set", "default", "--max-bytes", "many"], "a number of bytes"),
         (&["topic", "set", "default", "--none", "--max-age", "7d"], "cannot be used with"),
     ] {
         let refused = run(args, b"");

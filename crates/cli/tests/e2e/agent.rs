@@ -117,7 +117,7 @@ fn a_value_of_the_wrong_kind_is_named_with_its_place_and_the_expected_kind() {
         ("--bootstrap=maybe", "", "bootstrap is \"maybe\" (flag --bootstrap), expected true or false"),
         ("--insecure=2", "", "insecure is \"2\" (flag --insecure), expected true or false"),
         ("--start-join-addrs", "a:1,b", "start-join-addrs is \"a:1,b\" (flag --start-join-addrs), expected a list"),
-        ("--record-bytes-max", "1.5MiB", "record-bytes-max is \"1.5MiB\" (flag --record-bytes-max), expected a whole"),
+        ("--record-bytes-max", "1.5MiX", "record-bytes-max is \"1.5MiX\" (flag --record-bytes-max), expected a number"),
         ("--heartbeat-ms", "150ms", "heartbeat-ms is \"150ms\" (flag --heartbeat-ms), expected a whole number"),
         // Values of the right type that are out of range.
         ("--node-name", "", "node-name is \"\", it must have 1 to 255 characters"),

@@ -24,11 +24,11 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     });
     // This CA has the same name.
     let other = Certs::init(dir.path().join("other"));
-    let unknown_ca = "the node refused this client: the certificate is signed by a CA that it does not know";
+    let unknown_ca = "the server refused this client: the certificate is signed by a CA that it does not know";
     for (addr, flags, wanted) in [
         (&node.rpc, [other.trust(), certs.show("root-client")], "the server's certificate is signed by an unknown CA"),
         (&node.rpc, [certs.trust(), other.show("root-client")], unknown_ca),
-        (&node.rpc, [certs.trust(), vec![]], "the node refused this client: it wants a certificate"),
+        (&node.rpc, [certs.trust(), vec![]], "the server refused this client: it wants a certificate"),
         (&node.rpc, [vec![], vec![]], "see --tls-ca, --tls-cert and --tls-key"),
         (&node.http, [certs.trust(), certs.show("root-client")], "the node does not speak TLS at this port"),
     ] {
@@ -37,7 +37,7 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     }
     within(SOON, || {
         let said = said(&node.rpc, &[certs.trust(), certs.show("old")].concat());
-        said.contains("the node refused this client: the certificate expired at 20").then_some(())
+        said.contains("the server refused this client: the certificate expired at 20").then_some(())
     });
     let mut socket = TcpStream::connect(&node.rpc).unwrap();
     socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
