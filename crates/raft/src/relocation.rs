@@ -3,13 +3,16 @@
 //!
 //! The fold takes the newest copy of a record, so two leaders may relocate the same records.
 
+use crate::error::ProduceError;
 use crate::held_back::{HeldBack, Obstacle};
 use crate::leader::Leading;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
+use crate::produce::Pending;
 use crate::storage::disk_space::room_to_free;
 use bytes::Bytes;
+use futures_util::future::try_join;
 use seedlog_log::{
     Command, EXTENTS_MAX, MERGED_BYTES_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError,
     Reader, Relocation, Space, State, TrimmedBytes,
@@ -17,6 +20,7 @@ use seedlog_log::{
 use seedlog_runtime::{blocking, buggify, clock, select};
 use std::collections::BTreeMap;
 use std::error::Error;
+use tokio::sync::mpsc;
 
 /// The leader relocates when the dead bytes exceed the live ones, and so many segments.
 const DEAD_SEGMENTS_MIN: u64 = 16;
@@ -149,13 +153,21 @@ impl Relocator {
         }
         // The state machine would copy the topics while this task has them.
         drop(state);
-        let mut proposed = Vec::new();
-        for payload in payloads {
-            proposed.push(node.propose_here(None, true, payload.into()).await?);
-        }
-        for pending in proposed {
-            pending.applied().await?;
-        }
+        // An entry keeps its memory until its answer is taken, and the next entry may wait for this memory.
+        let (sender, mut proposed) = mpsc::unbounded_channel::<Pending>();
+        let proposing = async move {
+            for payload in payloads {
+                _ = sender.send(node.propose_here(None, true, payload.into()).await?);
+            }
+            Ok::<_, ProduceError>(())
+        };
+        let applying = async {
+            while let Some(pending) = proposed.recv().await {
+                pending.applied().await?;
+            }
+            Ok(())
+        };
+        try_join(proposing, applying).await?;
         self.has_closed |= begins_segment;
         Ok(Step::Relocated)
     }
