@@ -4,9 +4,9 @@
 //! first.
 
 use crate::functions::{FUNCTIONS, add_pattern};
-use casbin::{DefaultModel, Model as _};
+use casbin::{CoreApi as _, DefaultModel, DefaultRoleManager, Enforcer, Model as _, NullAdapter};
 use futures_util::FutureExt as _;
-use regex::Regex;
+use regex::{Captures, Regex};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The model of the book, which compares subject, object and action with each rule of the policy.
@@ -43,9 +43,12 @@ pub struct Model {
     /// The names of a rule's values.
     pub names: Vec<String>,
     pub has_roles: bool,
-    /// The positions of a rule's values that must be an action, and that must be a regular expression.
+    /// The positions of a rule's values that are an action, a pattern of `regexMatch`, and one of `keyMatch`.
     pub actions: Vec<usize>,
     pub patterns: Vec<usize>,
+    pub prefixes: Vec<usize>,
+    /// The values of `eft` that the model's effect heeds.
+    pub effects: &'static [&'static str],
     /// Only the rules with the caller as their first value can allow a call.
     pub is_by_subject: bool,
 }
@@ -85,7 +88,7 @@ impl Model {
             return Err(format!("seedlog supports only roles without domains, `g = _, _`, not `{roles}`"));
         }
         // casbin takes a text in single quotes for one character.
-        let matcher = pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(&matcher, |text: &regex::Captures<'_>| {
+        let matcher = pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(&matcher, |text: &Captures<'_>| {
             text.get(2).map_or_else(|| text[0].to_owned(), |inner| format!("{:?}", inner.as_str()))
         });
         let functions = FUNCTIONS.iter().map(|(name, _)| *name).chain(roles.as_ref().map(|_| "g"));
@@ -110,16 +113,61 @@ impl Model {
             && effect != ALLOWS_BY_DEFAULT
             && in_rule(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
 
-        // A rule for `*` holds for each object, and each rule that allows something holds for any topic.
-        let any = if rule.iter().any(|name| name == "p_eft") { r#"r_any && p_eft != "deny""# } else { "r_any" };
-        let equal = pattern(&format!(r"{object}\s*==\s*(p_\w+)|(p_\w+)\s*==\s*{object}\b"));
-        let matcher = equal.replace_all(&matcher, format!(r#"($0 || $1$2 == "*" || {any})"#));
-        let matcher = pattern(&format!(r"\w+\(\s*{object}\s*,[^)]*\)")).replace_all(&matcher, format!("($0 || {any})"));
+        let prefixes = in_rule(r"keyMatch\([^,]*,\s*@\b");
+        let effects = if effect == EFFECTS[0] { &["allow"][..] } else { &["allow", "deny"] };
+
+        // With these operators, a trial evaluates every part of the matcher.
+        casbin.add_def("m", "m", &matcher.replace("&&", "&").replace("||", "|"));
+        enforcer(casbin.clone())?.enforce(("", "", "")).map_err(|error| format!("the matcher fails: {error}"))?;
         casbin.add_def("r", "r", &format!("{}, any", request.value));
-        casbin.add_def("m", "m", &matcher);
+        casbin.add_def("m", "m", &extend(&matcher, &object, rule.iter().any(|name| name == "p_eft")));
         let names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
-        Ok(Model { casbin, names, has_roles: roles.is_some(), actions, patterns, is_by_subject })
+        Ok(Model { casbin, names, has_roles: roles.is_some(), actions, patterns, prefixes, effects, is_by_subject })
     }
+}
+
+/// Extends each comparison with the `object` of the request. A rule for `*` holds for each object. In a question for any
+/// topic, a rule that allows holds if it can hold for some topic, and a rule that denies only if it holds for all.
+fn extend(matcher: &str, object: &str, has_eft: bool) -> String {
+    const VALUE: &str = r#"(?:p_\w+|"[^"]*")"#;
+    let unequal = pattern(&format!(r"({object}|{VALUE})\s*!=\s*({object}\b|{VALUE})"));
+    let matcher = unequal.replace_all(matcher, "!($1 == $2)");
+    let comparison =
+        format!(r"{object}\s*==\s*({VALUE})|({VALUE})\s*==\s*{object}\b|\w+\(\s*{object}\s*,\s*{VALUE}\s*\)");
+    let extended = |found: &Captures<'_>| {
+        let in_rule = found.get(1).or(found.get(2)).map(|it| it.as_str()).filter(|value| value.starts_with("p_"));
+        let every = in_rule.map_or_else(String::new, |value| format!(r#" || {value} == "*""#));
+        let denies = if has_eft { r#"(p_eft == "deny")"# } else { "false" };
+        let is_negated = is_negated(&matcher[..found.get_match().start()]);
+        format!("({}{every} || r_any && {denies} == {is_negated})", &found[0])
+    };
+    pattern(&comparison).replace_all(&matcher, extended).into_owned()
+}
+
+/// Whether an odd number of `!` applies to what follows this beginning of a matcher.
+fn is_negated(beginning: &str) -> bool {
+    let (mut enclosing, mut is_negated, mut is_in_text) = (Vec::new(), false, false);
+    for next in beginning.chars() {
+        match next {
+            '"' => is_in_text = !is_in_text,
+            _ if is_in_text => {}
+            '!' => is_negated = !is_negated,
+            '(' => enclosing.push(is_negated),
+            ')' => drop(enclosing.pop()),
+            '&' | '|' => is_negated = enclosing.last().is_some_and(|outer| *outer),
+            _ => {}
+        }
+    }
+    is_negated
+}
+
+/// An enforcer for the rules in `model`.
+pub fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
+    let mut enforcer = at_once(Enforcer::new_raw(model, NullAdapter))?;
+    FUNCTIONS.into_iter().for_each(|(name, function)| enforcer.add_function(name, function));
+    // By default, casbin ignores the roles that are more than ten steps away.
+    let roles = Arc::new(parking_lot::RwLock::new(DefaultRoleManager::new(usize::MAX)));
+    enforcer.set_role_manager(roles).map(|()| enforcer).map_err(|error| error.to_string())
 }
 
 fn pattern(text: &str) -> Regex {
@@ -127,6 +175,6 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// The result of a function of casbin, which is async only because it could read files.
-pub fn at_once<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
+fn at_once<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
     result.now_or_never().expect("it reads no file").map_err(|error| error.to_string())
 }

@@ -3,10 +3,10 @@
 //! This file reads the lines of the policy itself, because casbin ignores a line that it does not understand.
 
 use crate::action::Action;
-use crate::functions::{FUNCTIONS, add_pattern};
-use crate::model::{Model, at_once};
+use crate::functions::add_pattern;
+use crate::model::{Model, enforcer};
 use crate::object::{ANY_TOPIC, CLUSTER};
-use casbin::{CoreApi as _, DefaultModel, Enforcer, Model as _, NullAdapter};
+use casbin::{CoreApi as _, Enforcer, Model as _};
 use std::collections::BTreeMap;
 
 /// Why a model or a policy cannot be used.
@@ -58,13 +58,6 @@ impl Rules {
     }
 }
 
-fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
-    let mut enforcer = at_once(Enforcer::new_raw(model, NullAdapter))?;
-    FUNCTIONS.into_iter().for_each(|(name, function)| enforcer.add_function(name, function));
-    let tried = enforcer.build_role_links().and_then(|()| enforcer.enforce(("", "", "", false)));
-    tried.map(|_| enforcer).map_err(|error| error.to_string())
-}
-
 fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
     match kind {
         "p" if values.len() != model.names.len() => {
@@ -73,11 +66,27 @@ fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String
         }
         "p" => {
             model.actions.iter().try_for_each(|at| check_action(&values[*at]))?;
+            model.prefixes.iter().try_for_each(|at| check_prefix(&values[*at]))?;
+            let effect = model.names.iter().position(|name| name == "eft").map(|at| &*values[at]);
+            if let Some(effect) = effect.filter(|effect| !model.effects.contains(effect)) {
+                return Err(format!(
+                    "this model ignores the effect {effect:?}, expected {}",
+                    model.effects.join(" or ")
+                ));
+            }
             model.patterns.iter().try_for_each(|at| add_pattern(&values[*at]))
         }
         "g" if model.has_roles && values.len() == 2 => Ok(()),
         "g" if model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
         _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
+    }
+}
+
+/// `*-public` would match everything.
+fn check_prefix(pattern: &str) -> Result<(), String> {
+    match pattern.split_once('*') {
+        None | Some((_, "")) => Ok(()),
+        Some((_, rest)) => Err(format!("keyMatch would ignore {rest:?} after the `*` of {pattern:?}; use regexMatch")),
     }
 }
 
@@ -187,22 +196,48 @@ pub mod tests {
     }
 
     #[test]
+    fn an_effect_that_would_be_ignored_is_a_mistake() {
+        let only_allows = MODEL.replace("p = sub, obj, act", "p = sub, obj, act, eft");
+        let denies = only_allows.replace("p.eft == allow))", "p.eft == allow)) && !some(where (p.eft == deny))");
+        for (model, effect) in [(&only_allows, "deny"), (&denies, "Deny"), (&denies, "deny # not this one")] {
+            let error = Rules::read(model, &format!("p, web, secret, consume, {effect}")).map(drop).unwrap_err();
+            assert!(error.to_string().contains(&format!("ignores the effect {effect:?}")), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_matcher_that_excludes_some_topics_allows_any_topic() {
+        for excludes in
+            ["!keyMatch(r.obj, \"sec*\")", "!(r.sub == \"x\" || r.obj == \"secret\")", "r.obj != \"secret\""]
+        {
+            let model = MODEL.replace("r.act == p.act", &format!("{excludes} && r.act == p.act"));
+            let rules = Rules::read(&model, "p, web, *, produce\np, ann, orders, produce").unwrap();
+            let allowed = |who| [ANY_TOPIC, "orders", "secret"].map(|object| allows(&rules, who, Produce, object));
+            assert_eq!(["web", "ann"].map(allowed), [[true, true, false]; 2], "{excludes}");
+        }
+    }
+
+    #[test]
     fn roles_in_a_circle_end() {
         let model = MODEL.replace("[matchers]", "[role_definition]\ng = _, _\n[matchers]");
         let model = model.replace("r.sub == p.sub", "g(r.sub, p.sub)");
         let rules = Rules::read(&model, "g, a, b\ng, b, c\ng, c, a\np, c, *, produce\np, d, *, consume").unwrap();
         assert!(allows(&rules, "a", Produce, "") && !allows(&rules, "a", Consume, ""));
+        let chain: String = (0..30).map(|number| format!("g, {number}, {}\n", number + 1)).collect();
+        assert!(allows(&Rules::read(&model, &format!("{chain}p, 30, *, produce")).unwrap(), "0", Produce, ""));
     }
 
     #[test]
     fn a_mistake_in_the_policy_is_found_when_it_is_read_and_its_line_is_named() {
         let patterns = MODEL.replace("r.sub == p.sub", "regexMatch(r.sub, p.sub)");
+        let prefixes = MODEL.replace("r.obj == p.obj", "keyMatch(r.obj, p.obj)");
         for (model, line, why) in [
             (MODEL, "p, web, *", "it has 2 values after `p`, and the model has 3: sub, obj, act"),
             (MODEL, "p, web, *, produce, allow", "it has 4 values after `p`"),
             (MODEL, "root, *, produce", "must begin with `p`"),
             (MODEL, "g, ann, operator", "must begin with `p`"),
             (MODEL, "p, web, *, prodcue", "\"prodcue\" is no action; the actions are produce, consume, admin, peer"),
+            (&prefixes, "p, web, *-public, produce", "keyMatch would ignore \"-public\""),
             (&patterns, "p, ro(ot, *, produce", "\"ro(ot\" is no regular expression"),
         ] {
             let error = Rules::read(model, &format!("{POLICY}{line}\n")).map(drop).unwrap_err();
@@ -226,6 +261,8 @@ pub mod tests {
             ("m = r.sub", "m = r.subject"),
             ("r.act == p.act", "keyMatch2(r.act, p.act)"),
             ("r.act == p.act", "g(r.act, p.act)"),
+            ("r.act == p.act", "keyMatch(r.act)"),
+            ("r.act == p.act", "r.act"),
             ("m = r.sub == p.sub && r.obj == p.obj && r.act == p.act", ""),
             ("[matchers]", "matchers"),
         ] {

@@ -9,6 +9,9 @@ use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{File, OpenMode};
 use std::sync::Arc;
 
+/// The scrub checks so many seals at the end of a segment.
+const SEALS_MAX: usize = 1024;
+
 /// One pass over the log.
 pub struct Scrub {
     repairer: SegmentRepairer,
@@ -38,6 +41,8 @@ struct SegmentScrub {
     batch: u64,
     /// Index after the last entry that the segment had when the scrub reached it.
     end: u64,
+    /// The writer added no entries to the segment at that time.
+    is_closed: bool,
 }
 
 impl Scrub {
@@ -54,7 +59,7 @@ impl Scrub {
                 let at = table.segments.partition_point(|segment| segment.first_index < self.next_index);
                 let Some(segment) = table.segments.get(at) else { return Scrubbed::End };
                 self.next_index = segment.first_index + 1;
-                match SegmentScrub::start(&self.repairer, *segment, table.end_of(at)) {
+                match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), at + 1 < table.segments.len()) {
                     Some(current) => current,
                     None => return self.unsound(segment, segment.first_index),
                 }
@@ -67,7 +72,7 @@ impl Scrub {
                 }
                 Scrubbed::Sound { bytes }
             }
-            Err(()) => self.unsound(&current.segment, current.next_index),
+            Err(()) => self.unsound(&current.segment, current.next_index.min(current.end.saturating_sub(1))),
         }
     }
 
@@ -84,7 +89,7 @@ impl Scrub {
 
 impl SegmentScrub {
     /// `None` if the state or the store's header is missing or damaged.
-    fn start(repairer: &SegmentRepairer, segment: SegmentInfo, end: u64) -> Option<SegmentScrub> {
+    fn start(repairer: &SegmentRepairer, segment: SegmentInfo, end: u64, is_closed: bool) -> Option<SegmentScrub> {
         let SegmentRepairer { disk, dir, .. } = repairer;
         // Open the file by its name, because a start would find this file. The one that the readers have open may be
         // deleted.
@@ -95,7 +100,15 @@ impl SegmentScrub {
         ((first_index, salt) == (segment.first_index, segment.salt)).then_some(())?;
         // A start reads only the newest states, so nobody else would notice that this one is damaged.
         read_state(&**disk, dir, first_index).ok()??;
-        Some(SegmentScrub { segment, file, position: STORE_HEADER_BYTES, next_index: first_index, batch: 0, end })
+        Some(SegmentScrub {
+            segment,
+            file,
+            position: STORE_HEADER_BYTES,
+            next_index: first_index,
+            batch: 0,
+            end,
+            is_closed,
+        })
     }
 
     fn step(&mut self, bytes_max: usize) -> Result<u64, ()> {
@@ -128,7 +141,22 @@ impl SegmentScrub {
                 _ => return Err(()),
             }
         }
-        Ok(self.position - start)
+        let checked = self.position - start;
+        if self.next_index == self.end && self.is_closed {
+            self.check_seals()?;
+        }
+        Ok(checked)
+    }
+
+    /// Each start of a node adds a seal after the last entry. A start takes a damaged seal before a sound one for damage.
+    fn check_seals(&self) -> Result<(), ()> {
+        let bytes = self.read(self.position, SEALS_MAX * BATCH_HEADER_BYTES)?;
+        let is_sound = |at: usize| {
+            let seal = BatchHeader::decode(&bytes[at..], self.segment.salt, self.position + at as u64);
+            seal.is_some_and(|seal| seal.number > self.batch && seal.first_index == self.end)
+        };
+        let mut after_the_sound = (0..bytes.len()).step_by(BATCH_HEADER_BYTES).map(is_sound).skip_while(|sound| *sound);
+        if after_the_sound.any(|sound| sound) { Err(()) } else { Ok(()) }
     }
 
     fn read(&self, position: u64, length: usize) -> Result<Bytes, ()> {

@@ -265,3 +265,19 @@ fn repair_at_start(disk: &SimDisk, peer: &BTreeMap<u64, Entry>, damaged: &Path) 
     }
     panic!("it does not open");
 }
+
+#[test]
+fn the_scrub_finds_a_damaged_seal_that_a_start_would_take_for_damage() {
+    let mut log = in_use();
+    let store = stores(&log.disk).pop().unwrap();
+    log.opened.writer.seal().unwrap();
+    log.opened.writer.close(VALUES as u64 - 1).unwrap();
+    assert_eq!(log.scrub(64), []);
+    // The last seal but one.
+    let position = log.disk.cached_bytes(&store).unwrap().len() as u64 - 60;
+    log.disk.corrupt(&store, position, 1);
+    assert!(!verify(&log.disk, &dir()).unwrap().is_sound());
+    let [index] = log.scrub(64)[..] else { panic!("the scrub finds one segment") };
+    assert_eq!(log.repair(index, &BTreeMap::new()), Ok(0));
+    assert!(verify(&log.disk, &dir()).unwrap().is_sound());
+}

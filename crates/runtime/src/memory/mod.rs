@@ -19,6 +19,8 @@ mod transport;
 pub use account::{Account, Accounts, Charge, Rank, accounts};
 #[cfg(not(madsim))]
 pub use answer::Answer;
+#[cfg(all(target_os = "linux", not(madsim)))]
+pub use budget::anonymous_bytes;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub(crate) use request::Request;
