@@ -47,12 +47,12 @@ fn limit_allocator(budget: Budget) {
 }
 
 /// The allocator keeps freed small blocks, which are of no use for large buffers. So loads that follow each other would
-/// add up. This task returns the free pages whenever the process has more than half of its budget.
+/// add up. This task returns the free pages whenever the process has more than a third of its budget.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 async fn return_free_memory(budget: Budget) {
     loop {
         seedlog_runtime::clock::sleep(Duration::from_millis(100)).await;
-        if seedlog_runtime::memory::anonymous_bytes().is_some_and(|bytes| bytes > budget.bytes() as u64 / 2) {
+        if seedlog_runtime::memory::anonymous_bytes().is_some_and(|bytes| bytes > budget.bytes() as u64 / 3) {
             // SAFETY: the call changes no allocated memory.
             seedlog_runtime::blocking(|| unsafe { libc::malloc_trim(0) }).await;
         }
