@@ -21,9 +21,9 @@ pub enum BadPolicy {
 }
 
 pub struct Rules {
-    /// casbin tries each rule for each decision. So each subject has its own enforcer, if the model allows that.
-    /// Otherwise there is one, with the empty key.
-    enforcers: BTreeMap<String, Enforcer>,
+    /// casbin tries each rule for each decision. So the subjects are divided among several enforcers, if the model
+    /// allows that.
+    enforcers: BTreeMap<u8, Enforcer>,
     is_by_subject: bool,
 }
 
@@ -38,7 +38,7 @@ impl Rules {
                 let kind = values.remove(0);
                 let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
                 check_line(&model, &kind, &values).map_err(bad)?;
-                let key = if model.is_by_subject { values[0].clone() } else { String::new() };
+                let key = if model.is_by_subject { part_of(&values[0]) } else { 0 };
                 parts.entry(key).or_insert_with(|| model.casbin.clone()).add_policy(&kind, &kind, values);
                 has_rule |= kind == "p";
             }
@@ -52,10 +52,17 @@ impl Rules {
 
     /// A matcher that fails allows nothing.
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let Some(enforcer) = self.enforcers.get(if self.is_by_subject { subject } else { "" }) else { return false };
+        let Some(enforcer) = self.enforcers.get(&if self.is_by_subject { part_of(subject) } else { 0 }) else {
+            return false;
+        };
         let is_any = object == ANY_TOPIC;
         enforcer.enforce((subject, if is_any { CLUSTER } else { object }, action.name(), is_any)).unwrap_or(false)
     }
+}
+
+/// An enforcer takes about 10 KiB, so there are at most 256.
+fn part_of(subject: &str) -> u8 {
+    subject.bytes().fold(0, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte))
 }
 
 fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
@@ -215,6 +222,15 @@ pub mod tests {
             let allowed = |who| [ANY_TOPIC, "orders", "secret"].map(|object| allows(&rules, who, Produce, object));
             assert_eq!(["web", "ann"].map(allowed), [[true, true, false]; 2], "{excludes}");
         }
+    }
+
+    #[test]
+    fn many_subjects_share_few_enforcers_and_no_permission() {
+        let policy: String = (0..1000).map(|number| format!("p, user-{number}, topic-{number}, produce\n")).collect();
+        let rules = Rules::read(MODEL, &policy).unwrap();
+        assert!(rules.enforcers.len() <= 256);
+        let allowed = (0..1000).filter(|number| allows(&rules, &format!("user-{number}"), Produce, "topic-7"));
+        assert_eq!(allowed.collect::<Vec<_>>(), [7]);
     }
 
     #[test]

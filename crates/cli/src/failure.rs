@@ -65,6 +65,9 @@ impl Failure {
             Error::Status { code: Code::Unavailable, message } => {
                 format!("cannot reach {addr}: {message}; is a node running there? (`seedlog dev` starts one)")
             }
+            Error::Status { message, .. } if message.contains("error reading a body") => {
+                format!("the connection to {addr} broke off: {message}")
+            }
             // The other side does not speak HTTP/2, or speaks HTTP/2 without gRPC.
             Error::Status { code: Code::Internal | Code::Unknown, message } if message.contains("protocol error") => {
                 no_grpc(message)

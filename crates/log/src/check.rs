@@ -15,6 +15,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+/// The most segments that a start scans without a special reason.
+const SCANNED_MAX: u64 = 16;
+
 /// The small files and store headers of a log.
 pub(crate) struct LogFiles {
     pub start: Option<Start>,
@@ -124,6 +127,8 @@ impl LogFiles {
     /// - the segment before a missing or damaged state, from which the state is computed
     /// - everything from the last entry that is known to be committed
     /// - everything from the segment that contains the entry `first_damaged`
+    ///
+    /// A gap: the last two cases keep the checkpoints of any number of segments in memory.
     pub fn check(
         &self,
         disk: &dyn Disk,
@@ -234,7 +239,8 @@ impl LogFiles {
         let mut bytes = 0;
         let mut first = self.segments.len();
         for (at, segment) in self.segments.iter().enumerate().rev() {
-            bytes += segment.store.bytes;
+            // The checkpoints of each scanned segment stay in memory, however small the segment is.
+            bytes += segment.store.bytes.max((bytes_max / SCANNED_MAX).min(1 << 30));
             // Always scan the last two segments, because the last one may be empty.
             if at + 2 < self.segments.len() && bytes > bytes_max {
                 break;

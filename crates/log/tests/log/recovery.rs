@@ -520,3 +520,15 @@ fn a_log_of_a_later_feature_level_is_refused_and_not_taken_for_a_damaged_one() {
         }
     }
 }
+
+#[test]
+fn a_start_scans_only_a_few_segments_however_small_they_are() {
+    let (disk, mut opened) = log_of(&["the oldest"]);
+    append(&mut opened, &["a"; 200]);
+    opened.writer.set_committed(200);
+    opened.writer.seal().unwrap();
+    let store = stores(&disk).remove(0);
+    disk.corrupt(&store, position_of(&disk, &store, "the oldest"), 1);
+    assert!(reopen(&disk, &seedlog_log::Config { start_check_bytes_max: 1 << 20, ..tiny() }).is_ok());
+    assert!(matches!(reopen(&disk, &tiny()), Err(OpenError::Damaged(_))));
+}
