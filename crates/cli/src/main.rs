@@ -6,6 +6,8 @@ mod backup;
 mod bench;
 mod certs;
 mod change;
+#[cfg(target_os = "linux")]
+mod closed_stdout;
 mod connect;
 mod consume;
 mod debug_bundle;

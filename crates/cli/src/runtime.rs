@@ -20,13 +20,7 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
         threads.worker_threads(budget.threads());
     }
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    let node = {
-        limit_allocator(budget);
-        async move {
-            drop(seedlog_runtime::spawn(return_free_memory(budget)));
-            node.await
-        }
-    };
+    limit_allocator(budget);
     run_on(threads, node)
 }
 
@@ -42,19 +36,6 @@ fn limit_allocator(budget: Budget) {
             libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
             libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
             libc::prctl(libc::PR_SET_THP_DISABLE, 1_usize, 0_usize, 0_usize, 0_usize);
-        }
-    }
-}
-
-/// The allocator keeps freed small blocks, which are of no use for large buffers. So loads that follow each other would
-/// add up. This task returns the free pages whenever the process has more than a third of its budget.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-async fn return_free_memory(budget: Budget) {
-    loop {
-        seedlog_runtime::clock::sleep(Duration::from_millis(100)).await;
-        if seedlog_runtime::memory::anonymous_bytes().is_some_and(|bytes| bytes > budget.bytes() as u64 / 3) {
-            // SAFETY: the call changes no allocated memory.
-            seedlog_runtime::blocking(|| unsafe { libc::malloc_trim(0) }).await;
         }
     }
 }

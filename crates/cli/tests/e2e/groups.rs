@@ -6,6 +6,7 @@ use crate::process::{LogFile, Process};
 use crate::topics::{follow, followed};
 use crate::typed::User;
 use serde_json::{Value, json};
+use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 
 /// A node whose topic `t` has two partitions, with the records a, b, c and d, e.
@@ -88,6 +89,10 @@ fn records_that_stdout_does_not_take_are_not_committed() {
     for stdout in [std::fs::File::create("/dev/full"), std::fs::File::open("/dev/null")] {
         assert_eq!(user.command("consume -t t -g g").stdout(stdout.unwrap()).output().unwrap().status.code(), Some(1));
     }
+    let mut closed = user.command("consume -t t -g g");
+    // SAFETY: the child only closes a descriptor.
+    unsafe { closed.pre_exec(|| (libc::close(libc::STDOUT_FILENO), Ok(())).1) };
+    assert_eq!(closed.output().unwrap().status.code(), Some(1));
     assert_eq!(sorted(user.must("consume -t t -g g")), "abcde");
 
     // The record is larger than the pipe, and the test does not read the pipe.

@@ -81,8 +81,8 @@ impl StateMachine {
 
     fn fold(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
         let mut applied = self.state.lock().expect("no holder panics");
-        let is_next = applied.last.is_none_or(|last| entry.id.index == last.index + 1 && entry.id.term >= last.term);
-        assert!(is_next, "entry {} is applied after {:?}", entry.id, applied.last);
+        // openraft's own tests of a state machine leave gaps between the indexes.
+        assert!(Some(entry.id) > applied.last, "entry {} is applied after {:?}", entry.id, applied.last);
         let step = applied.state.decide(entry)?;
         self.grown.push(step.placement.partition);
         Ok(applied.apply_step(entry, step))

@@ -1,6 +1,7 @@
 //! Counts the memory of each connection, and chooses the connections to close when there is too much.
 
 use super::Budget;
+use super::excess::Excess;
 use crate::clock::{self, Instant};
 use futures_util::task::AtomicWaker;
 use std::cmp::Reverse;
@@ -32,13 +33,17 @@ pub enum Rank {
 
 /// The accounts of all connections of the process.
 pub fn accounts() -> &'static Accounts {
-    static ALL: LazyLock<Accounts> = LazyLock::new(|| Accounts::new(Budget::current().charged_bytes()));
+    static ALL: LazyLock<Accounts> = LazyLock::new(|| Accounts {
+        excess: Excess::new(Budget::current()),
+        ..Accounts::new(Budget::current().charged_bytes())
+    });
     &ALL
 }
 
 #[derive(Debug, Default)]
 pub struct Accounts {
     bytes_max: usize,
+    excess: Excess,
     bytes: AtomicUsize,
     /// The charges of closed accounts, whose tasks have not ended yet.
     closing_bytes: AtomicUsize,
@@ -124,9 +129,11 @@ impl Accounts {
         if open.len() <= max { 0 } else { self.evict(&mut open, max, |_| 1) }
     }
 
-    fn limit_bytes(&self) {
-        if self.bytes() > self.bytes_max {
-            let evicted = self.evict(&mut lock(&self.open), self.bytes_max, State::counted_bytes);
+    /// `charged` bytes have just been added.
+    fn limit_bytes(&self, charged: usize) {
+        let max = self.bytes_max.saturating_sub(2 * self.excess.after_charge(charged)).max(self.bytes_max / 4);
+        if self.bytes() > max {
+            let evicted = self.evict(&mut lock(&self.open), max, State::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);
             *lock(&self.last_eviction) = Some(clock::now());
         }
@@ -322,7 +329,7 @@ impl Charge {
             {
                 self.account.evict();
             }
-            all.limit_bytes();
+            all.limit_bytes(bytes - before);
         }
     }
 }

@@ -93,13 +93,6 @@ pub fn available() -> u64 {
     1 << 30
 }
 
-/// The resident memory of this process without the pages of files, in bytes.
-#[cfg(all(target_os = "linux", not(madsim)))]
-pub fn anonymous_bytes() -> Option<u64> {
-    let pages = procfs::process::Process::myself().ok()?.statm().ok()?;
-    Some(pages.resident.saturating_sub(pages.shared) * procfs::page_size())
-}
-
 /// The memory limit of this process's container or service, in bytes.
 pub fn container_limit() -> Option<u64> {
     cgroup_limit("/sys/fs/cgroup".as_ref(), &std::fs::read_to_string("/proc/self/cgroup").ok()?)

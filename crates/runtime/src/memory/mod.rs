@@ -4,12 +4,15 @@
 //! - All else that a client makes the node hold is a [`Charge`] on the [`Account`] of its connection: the connection
 //!   itself, its calls, and bytes that one side has not read. Beyond the budget, the node closes connections.
 //!
+//! Charges are estimates. So the node also measures its memory, and allows fewer charges while it has too much.
+//!
 //! The budget applies to the process, as the memory does. The simulation has no sockets, so it counts nothing.
 
 mod account;
 #[cfg(not(madsim))]
 mod answer;
 mod budget;
+mod excess;
 #[cfg(not(madsim))]
 mod request;
 mod reservation;
@@ -19,8 +22,6 @@ mod transport;
 pub use account::{Account, Accounts, Charge, Rank, accounts};
 #[cfg(not(madsim))]
 pub use answer::Answer;
-#[cfg(all(target_os = "linux", not(madsim)))]
-pub use budget::anonymous_bytes;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub(crate) use request::Request;

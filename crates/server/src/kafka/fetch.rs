@@ -22,6 +22,8 @@ use std::time::Duration;
 
 /// The memory of a batch beside its bytes.
 const BATCH_BYTES: usize = 128;
+/// The memory of the wait for one partition.
+const WAIT_BYTES: usize = 512;
 
 /// The progress of a request in one partition.
 struct Cursor<'a> {
@@ -53,7 +55,9 @@ pub async fn fetch(
     }
     let wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0).min(handler.service.limits().wait_ms_max);
     let deadline = clock::now() + Duration::from_millis(wait_ms.into());
-    let mut cursors = Vec::new();
+    let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    handler.count(count * WAIT_BYTES).await;
+    let mut cursors = Vec::with_capacity(count);
     for topic in &request.topics {
         for asked in &topic.partitions {
             cursors.push(Cursor::open(handler, &topic.name, asked, is_confirmed).await);

@@ -1,0 +1,92 @@
+//! [`Excess`]: by how much the measured memory of the process is too close to its budget.
+//!
+//! The process has more than its charges: their estimates are rough, closed connections free their memory later, and the
+//! allocator keeps freed small blocks, which are of no use for large buffers.
+
+use super::Budget;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The default measures nothing.
+#[derive(Debug, Default)]
+pub(super) struct Excess {
+    budget: Option<Budget>,
+    /// The bytes that were charged since the last measurement.
+    charged: AtomicUsize,
+    /// The least memory since the allocator last returned its free pages.
+    least: Mutex<usize>,
+    bytes: AtomicUsize,
+}
+
+impl Excess {
+    pub fn new(budget: Budget) -> Excess {
+        Excess { budget: Some(budget), ..Excess::default() }
+    }
+
+    /// Notes a new charge, and returns the excess in bytes. Measures after each 1/128 of the budget.
+    pub fn after_charge(&self, charged: usize) -> usize {
+        if let Some(budget) = self.budget.map(Budget::bytes)
+            && self.charged.fetch_add(charged, Relaxed) + charged > budget / 128
+            && let Ok(mut least) = self.least.try_lock()
+        {
+            self.charged.store(0, Relaxed);
+            self.bytes.store(measure(budget, &mut least, process::bytes, process::return_free_pages), Relaxed);
+        }
+        self.bytes.load(Relaxed)
+    }
+}
+
+/// The memory beyond five eighths of the budget. The rest is for the pages of the program, the buffers of sockets, and
+/// what the threads take before the next measurement.
+fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_free_pages: impl Fn()) -> usize {
+    let mut now = bytes();
+    // This takes milliseconds, so it needs a growth since the last time.
+    if now > (budget / 3).max(*least + budget / 32) {
+        return_free_pages();
+        now = bytes();
+        *least = now;
+    }
+    *least = now.min(*least);
+    now.saturating_sub(budget / 8 * 5)
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu", not(madsim)))]
+mod process {
+    /// The resident memory without the pages of files.
+    pub fn bytes() -> usize {
+        let pages = procfs::process::Process::myself().and_then(|process| process.statm());
+        pages.map_or(0, |pages| pages.resident.saturating_sub(pages.shared) * procfs::page_size()) as usize
+    }
+
+    pub fn return_free_pages() {
+        // SAFETY: the call changes no allocated memory.
+        unsafe { libc::malloc_trim(0) };
+    }
+}
+
+/// Other systems have only the charges.
+#[cfg(not(all(target_os = "linux", target_env = "gnu", not(madsim))))]
+mod process {
+    pub fn bytes() -> usize {
+        0
+    }
+
+    pub fn return_free_pages() {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[test]
+    fn free_pages_are_returned_after_a_growth_and_only_used_memory_is_an_excess() {
+        let mut least = 0;
+        // Used and free memory, of a budget of 256; the excess, and the free memory afterwards.
+        for (used, free, wanted) in [(40, 40, (0, 40)), (60, 150, (0, 0)), (200, 0, (40, 0)), (190, 12, (42, 12))] {
+            let free = Cell::new(free);
+            assert_eq!((measure(256, &mut least, || used + free.get(), || free.set(0)), free.get()), wanted);
+        }
+    }
+}
