@@ -14,6 +14,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+/// Clocks that differ by more are wrong. After a clock was ahead, append times stand still, and no longer say when a
+/// record came.
+const CLOCKS_APART_MS: u64 = 60_000;
+
 /// The writer syncs after so many entries, or about so many bytes.
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
 const BATCH_BYTES: usize = 8 << 20;
@@ -54,6 +58,12 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         return Err(
             until.not_covered(format!("it ends at the time {end_ms} ms; leave out the time to restore all of it"))
         );
+    }
+    if let Some(until @ Until::Time(_)) = until.as_ref().filter(|_| end_ms > finished.time_ms + CLOCKS_APART_MS) {
+        let ahead_ms = end_ms - finished.time_ms;
+        return Err(until.not_covered(format!(
+            "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
+        )));
     }
     let (at, mut last) = match (&until, chunks.last()) {
         (_, None) => return Err(Error::NoBackup { target: target.to_string() }),

@@ -5,7 +5,8 @@ use super::declare::{Declared, settings};
 use super::error::BadSetting;
 use super::file::File;
 use super::layers::{Field, Layers, Set, Shown, source_of};
-use super::value::{HostNames, MaybeHostPort, Names};
+use super::source::Source;
+use super::value::{HostNames, MaybeHostPort, Names, Value as _};
 use crate::host_port::HostPort;
 use crate::moment::Age;
 use crate::size::Size;
@@ -94,7 +95,7 @@ settings! {
         /// Memory of the node, at least 192MiB; its limits for requests and connections follow from it [default: the
         /// limit of the container, or a quarter of the machine's memory]
         memory: Set<Size> = Size(memory::available());
-        /// Maximum size of a segment file, 4KiB to 4GiB
+        /// Maximum size of a segment file, 4KiB to 4GiB [default: 64MiB, or a sixteenth of memory if that is less]
         segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
         /// Refuse new records when the disk has less free space than this; reads go on. At least 33.25MiB, or less with
         /// little memory
@@ -123,7 +124,15 @@ impl Settings {
     pub fn read(matches: &ArgMatches) -> Result<Settings, BadSetting> {
         let path = matches.get_one::<String>("config-file");
         let file = path.map(|path| File::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
-        Settings::of_layers(Layers::new(matches, file, &names().collect::<Vec<_>>())?)
+        let mut settings = Settings::of_layers(Layers::new(matches, file, &names().collect::<Vec<_>>())?)?;
+        // A repair holds a segment in memory twice.
+        let (segment, most) = (&mut settings.segment_bytes_max, Size((settings.memory.value.0 >> 24).max(1) << 20));
+        if segment.from == Source::Default && segment.value > most {
+            segment.value = most;
+            let shown = settings.shown.iter_mut().filter(|shown| shown.name == "segment-bytes-max");
+            shown.for_each(|shown| shown.value = Some((most.shown(), most.written())));
+        }
+        Ok(settings)
     }
 }
 

@@ -5,7 +5,8 @@
 
 use crate::client::{Client, Start};
 use crate::error::Error;
-use seedlog_api::v1::Record;
+use seedlog_api::fingerprint;
+use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
@@ -17,12 +18,18 @@ const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 pub(super) struct LastRead {
     pub offset: u64,
     pub term: u64,
-    pub append_time_ms: i64,
+    pub fingerprint: u32,
 }
 
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
-        LastRead { offset: record.offset, term: record.term, append_time_ms: record.append_time_ms }
+        LastRead { offset: record.offset, term: record.term, fingerprint: fingerprint(record) }
+    }
+
+    /// `None` if the batch does not decode, which its reader reports.
+    pub fn in_batch(batch: &StoredBatch, offset: u64) -> Option<LastRead> {
+        let skip = offset.checked_sub(batch.first_offset)?.try_into().ok()?;
+        StoredBatch { skip, ..batch.clone() }.decode_records().ok()?.first().map(LastRead::of)
     }
 
     /// The record before a tail's first one. `None` if there is none, or if the node does not give it now.

@@ -294,9 +294,8 @@ impl TopicTail {
                 let end = crate::tail::end_of(&batches, place.read_from.offset())?;
                 (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
                 place.answered = Some(answered);
-                let last =
-                    |it: &StoredBatch| LastRead { offset: end - 1, term: it.term, append_time_ms: it.append_time_ms };
-                place.last = Arc::new(batches.last().map(last).map_or_else(OnceLock::new, OnceLock::from));
+                let last = batches.last().and_then(|batch| LastRead::in_batch(batch, end - 1));
+                place.last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
                 (self.received, self.current) = (Received::new(batches), partition);
             }
             // The read began at the end of the partition.

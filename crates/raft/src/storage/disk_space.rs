@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// How long a measurement counts. The writer measures after each batch, but other programs can fill the disk, too.
 const AGE_MAX: Duration = Duration::from_millis(100);
@@ -28,6 +29,8 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// The last part of the reserve is an eighth of it.
 const LAST_PART: u64 = 8;
+/// How many threads measure the free space for reservations at once.
+const MEASURING_MAX: usize = 4;
 
 pub struct DiskSpace {
     disk: Arc<dyn Disk>,
@@ -36,6 +39,7 @@ pub struct DiskSpace {
     measured: Mutex<Option<Measurement>>,
     /// The leader's last records that did not fit beside the reserve: their bytes, and whether this node refused them.
     excess: Mutex<Option<(u64, bool)>>,
+    measuring: Arc<Semaphore>,
     /// When the running probe began.
     probing: Mutex<Option<Instant>>,
     /// The space that is reserved for entries that may not be written yet.
@@ -87,6 +91,7 @@ impl DiskSpace {
             measured: Mutex::new(None),
             excess: Mutex::new(None),
             probing: Mutex::new(None),
+            measuring: Arc::new(Semaphore::new(MEASURING_MAX)),
             reserved_bytes: Arc::default(),
         }
     }
@@ -205,8 +210,9 @@ impl DiskSpace {
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
             return Ok(reservation);
         }
-        let space = self.clone();
-        let free_bytes = seedlog_runtime::blocking(move || space.measure()).await;
+        // A measurement that hangs keeps its thread after its caller has left, so it keeps its turn, too.
+        let (space, turn) = (self.clone(), self.measuring.clone().acquire_owned().await);
+        let free_bytes = seedlog_runtime::blocking(move || (space.measure(), turn).0).await;
         if free_bytes > needed {
             return Ok(reservation);
         }

@@ -1,5 +1,5 @@
 //! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
-//! `OFFSET@CLUSTER/TOPIC_ID/APPEND_TIME`. A client that reconnects with Last-Event-ID, as browsers do, continues after
+//! `OFFSET@CLUSTER/TOPIC_ID/CHECKSUM`. A client that reconnects with Last-Event-ID, as browsers do, continues after
 //! the last record it received. It gets an error from another cluster, from a new topic with the same name, and from a
 //! partition that has lost this record.
 //!
@@ -17,8 +17,8 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::StreamExt as _;
-use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Start};
+use seedlog_api::{ApiError, fingerprint};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -66,7 +66,7 @@ fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool
     match answer {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            let id = format!("{}@{cluster}/{}/{}", record.offset, consumed.topic_id, record.append_time_ms);
+            let id = format!("{}@{cluster}/{}/{}", record.offset, consumed.topic_id, fingerprint(&record));
             Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
@@ -83,7 +83,7 @@ pub(super) struct Seen {
     pub offset: u64,
     cluster: String,
     topic_id: u32,
-    append_time_ms: i64,
+    fingerprint: u32,
 }
 
 impl Seen {
@@ -91,7 +91,7 @@ impl Seen {
     /// be compared, and passes.
     async fn check(&self, reader: &Reader) -> Result<(), Failure> {
         let is_same = match reader.consume(ConsumeRequest { offset: self.offset, ..ConsumeRequest::default() }).await {
-            Ok(found) => found.record.is_some_and(|record| record.append_time_ms == self.append_time_ms),
+            Ok(found) => found.record.is_some_and(|record| fingerprint(&record) == self.fingerprint),
             Err(ApiError::OffsetOutOfRange { asked, first, .. }) => asked < first,
             Err(error) => return Err(error.into()),
         };
@@ -106,10 +106,10 @@ pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<Seen>, Failure
     let max = u64::MAX - 1;
     let (offset, rest) = given.split_once('@').unwrap_or_default();
     let (cluster, rest) = rest.split_once('/').unwrap_or_default();
-    let (topic_id, time) = rest.split_once('/').unwrap_or_default();
-    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(number(time))) {
-        Some((offset, (topic_id, append_time_ms))) => {
-            Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, append_time_ms }))
+    let (topic_id, last) = rest.split_once('/').unwrap_or_default();
+    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(number(last))) {
+        Some((offset, (topic_id, fingerprint))) => {
+            Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, fingerprint }))
         }
         None => Err(Failure::LastEventId { given, max }),
     }
@@ -129,7 +129,7 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, append_time_ms: 9 };
+        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, fingerprint: 9 };
         assert_eq!(parsed(b"18446744073709551614@c/7/9").ok(), Some(Some(last)));
         for bad in [&b"18446744073709551615@c/7/9"[..], b"-1@c/7/9", b"+1@c/7/9", b"one@c/7/9", b"1", b"1@c/7", b"\xff"]
         {

@@ -35,8 +35,8 @@ pub enum Failure {
     #[error(transparent)]
     Query(#[from] BadQuery),
     #[error(
-        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/TIME, with \
-         an offset up to {max}"
+        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/CHECKSUM, \
+         with an offset up to {max}"
     )]
     LastEventId { given: String, max: u64 },
     #[error(

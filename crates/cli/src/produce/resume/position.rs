@@ -2,6 +2,7 @@
 
 use super::state::{State, Witness};
 use crate::connect::own_of;
+use seedlog_api::fingerprint;
 use seedlog_client::{ApiError, Cluster, DescribeTopicResponse, Error};
 
 /// Why it is unknown where to go on.
@@ -31,18 +32,22 @@ impl Witness {
         let written = ends.filter(|(partition, _)| state.sent_records.get(*partition).is_some_and(|sent| *sent > 0));
         let (partition, end) = written.max_by_key(|(_, end)| end.last_time_ms)?;
         let offset = end.next_offset.checked_sub(1)?;
-        Some(Witness { partition: partition as u32, offset, append_time_ms: end.last_time_ms })
+        let fingerprint = cluster.partition(partition as u32).consume(offset).await.ok().as_ref().map(fingerprint);
+        Some(Witness { partition: partition as u32, offset, append_time_ms: end.last_time_ms, fingerprint })
     }
 
     /// Checks that the topic has the record, or has trimmed its offset.
     async fn check(self, cluster: &Cluster, described: &DescribeTopicResponse) -> Result<(), Lost> {
-        let Witness { partition, offset, append_time_ms } = self;
+        let Witness { partition, offset, append_time_ms, fingerprint: known } = self;
         let is_there = match described.topic.as_ref().and_then(|topic| topic.partitions.get(partition as usize)) {
             // This case needs no permission to read.
-            Some(now) if now.next_offset.checked_sub(1) == Some(offset) => now.last_time_ms == append_time_ms,
+            Some(now) if known.is_none() && now.next_offset.checked_sub(1) == Some(offset) => {
+                now.last_time_ms == append_time_ms
+            }
             Some(now) if offset < now.first_offset => true,
             Some(now) if offset < now.next_offset => {
-                cluster.partition(partition).consume(offset).await?.append_time_ms == append_time_ms
+                let record = cluster.partition(partition).consume(offset).await?;
+                known.map_or(record.append_time_ms == append_time_ms, |known| known == fingerprint(&record))
             }
             _ => false,
         };

@@ -41,6 +41,8 @@ pub struct Witness {
     pub partition: u32,
     pub offset: u64,
     pub append_time_ms: i64,
+    /// `None` if the caller may not read the record.
+    pub fingerprint: Option<u32>,
 }
 
 /// The file of a [`State`]. Only one process at a time has it.

@@ -30,7 +30,7 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
         (&node.rpc, [certs.trust(), other.show("root-client")], unknown_ca),
         (&node.rpc, [certs.trust(), vec![]], "the server refused this client: it wants a certificate"),
         (&node.rpc, [vec![], vec![]], "see --tls-ca, --tls-cert and --tls-key"),
-        (&node.http, [certs.trust(), certs.show("root-client")], "the node does not speak TLS at this port"),
+        (&node.http, [certs.trust(), certs.show("root-client")], "the server does not speak TLS at this port"),
     ] {
         let said = said(addr, &flags.concat());
         assert!(said.contains(addr) && said.contains(wanted), "{wanted:?} is not in {said}");
