@@ -127,6 +127,16 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
 }
 
 #[test]
+fn a_client_that_reconnects_before_its_first_record_misses_none() {
+    let node = Node::start_with(&[]);
+    produce(&node, "old");
+    let last_event = Events::open(&node, "start=latest", "").line().replace("id:", "Last-Event-ID:");
+    produce(&node, "first");
+    let mut again = Events::open(&node, "start=latest&values=text", &format!("{last_event}\r\n"));
+    assert_eq!(again.next().data["value_text"], "first");
+}
+
+#[test]
 fn a_node_that_stops_ends_a_tail_with_an_event_that_says_so() {
     let mut node = Node::start_with(&[]);
     produce(&node, "a");

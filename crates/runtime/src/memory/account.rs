@@ -275,13 +275,14 @@ impl Account {
     }
 
     /// Runs the handler of a call. Once the connection must close, the handler takes no further step and the result is
-    /// `None`, because nothing would count its answer.
+    /// `None`, because nothing would count its answer. A step that closes the connection frees its memory at once: the
+    /// next step of the task may come after those of hundreds of other connections.
     pub async fn while_open<T>(&self, mut handler: impl Future<Output = T> + Unpin) -> Option<T> {
-        let step = |context: &mut Context<'_>| match self.is_closed() {
-            true => Poll::Ready(None),
-            false => std::pin::Pin::new(&mut handler).poll(context).map(Some),
-        };
-        poll_fn(step).await.filter(|_| !self.is_closed())
+        poll_fn(|context| {
+            let step = if self.is_closed() { Poll::Pending } else { std::pin::Pin::new(&mut handler).poll(context) };
+            if self.is_closed() { Poll::Ready(None) } else { step.map(Some) }
+        })
+        .await
     }
 
     /// As [`Account::poll_closed`].
@@ -370,7 +371,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_handler_of_a_closed_connection_builds_no_answer() {
+    async fn the_handler_of_a_closed_connection_ends_in_the_same_step() {
+        use futures_util::FutureExt as _;
         let account = Box::leak(Box::new(Accounts::new(1_000))).open();
         assert_eq!(account.while_open(Box::pin(async { 7 })).await, Some(7));
         let handler = async {
@@ -378,7 +380,7 @@ mod tests {
             crate::yield_now().await;
             panic!("the handler went on");
         };
-        assert_eq!(account.while_open(Box::pin(handler)).await, None::<()>);
+        assert_eq!(account.while_open(Box::pin(handler)).now_or_never(), Some(None::<()>));
     }
 
     #[test]

@@ -8,7 +8,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 pub struct Answer<B> {
-    body: B,
+    /// `None` once the connection must close.
+    body: Option<B>,
     /// The call, and the largest frame if the body keeps a buffer.
     call: Charge,
     /// `None` if the body keeps no buffer.
@@ -36,7 +37,7 @@ impl AsRef<[u8]> for Unsent {
 impl<B> Answer<B> {
     /// `call` ends with the answer. tonic keeps a buffer as large as the largest message of a gRPC answer.
     pub fn new(body: B, call: Charge, is_grpc: bool) -> Answer<B> {
-        Answer { body, call, buffer_bytes: is_grpc.then_some(0) }
+        Answer { body: Some(body), call, buffer_bytes: is_grpc.then_some(0) }
     }
 }
 
@@ -46,11 +47,14 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let Answer { body, call, buffer_bytes } = self.get_mut();
-        // The connection is about to drop this body, and further frames would not count.
+        let open = body.as_mut().filter(|_| !call.account().is_closed());
+        let frame = open.map_or(Poll::Pending, |body| Pin::new(body).poll_frame(context));
+        // Further frames would not count. The connection drops this answer only after the steps of many other tasks.
         if call.account().is_closed() {
+            *body = None;
             return Poll::Pending;
         }
-        let frame = ready!(Pin::new(body).poll_frame(context));
+        let frame = ready!(frame);
         let counted = |bytes: Bytes| {
             if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {
                 call.set(call.bytes() + bytes.len() - std::mem::replace(largest, bytes.len()));
@@ -62,10 +66,10 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.body.as_ref().is_some_and(B::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        self.body.as_ref().map(B::size_hint).unwrap_or_default()
     }
 }

@@ -98,9 +98,9 @@ impl Accepted {
         let (reader, writer) = stream::split(socket);
         let served = crate::select! {
             () = connection.account().closed() => return,
-            served = kafka(caller, reader, writer) => served,
+            served = connection.account().while_open(kafka(caller, reader, writer)) => served,
         };
-        if let Some(error) = served.err().filter(|error| error.kind() == io::ErrorKind::InvalidData) {
+        if let Some(error) = served.and_then(Result::err).filter(|error| error.kind() == io::ErrorKind::InvalidData) {
             warn("kafka", &format!("closed the Kafka connection of {from}: {error}"));
         }
     }

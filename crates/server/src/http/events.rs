@@ -1,7 +1,8 @@
 //! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
 //! `OFFSET@CLUSTER/TOPIC_ID/CHECKSUM`. A client that reconnects with Last-Event-ID, as browsers do, continues after
 //! the last record it received. It gets an error from another cluster, from a new topic with the same name, and from a
-//! partition that has lost this record.
+//! partition that has lost this record. A tail that must wait for its first record sends the id
+//! `OFFSET@CLUSTER/TOPIC_ID/next` without data, so that a client that reconnects before this record misses none.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -16,12 +17,15 @@ use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
-use futures_util::StreamExt as _;
+use futures_util::{StreamExt as _, stream};
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Start};
 use seedlog_api::{ApiError, fingerprint};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::Duration;
+
+/// Stands for the checksum in the id of a record that the client has not received yet.
+const NEXT: &str = "next";
 
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
 
@@ -39,24 +43,31 @@ pub async fn tail(
     let as_text = query.values_as_text()?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
     let seen = last_event_id(headers)?;
-    if let Some(Seen { offset, cluster, topic_id, .. }) = &seen {
+    if let Some(Seen { offset, cluster, topic_id, fingerprint }) = &seen {
+        let offset = offset + u64::from(fingerprint.is_some());
         service = service.expecting(Some(cluster));
-        request =
-            ConsumeRequest { start: Start::Offset.into(), offset: offset + 1, topic_id: Some(*topic_id), ..request };
+        request = ConsumeRequest { start: Start::Offset.into(), offset, topic_id: Some(*topic_id), ..request };
     }
     let reader = Reader::open(&service, &request).await?;
-    if let Some(seen) = seen {
+    if let Some(seen) = &seen {
         seen.check(&reader).await?;
+    }
+    let is_latest = request.start() == Start::Latest;
+    if is_latest {
+        request = ConsumeRequest { start: Start::Offset.into(), offset: reader.start(&request).await?, ..request };
     }
     let (first, next) = reader.partition.range();
     let cluster = shown_cluster_id(service.cluster_id());
+    let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));
+    let place = waits.then(|| Event::default().id(format!("{}@{cluster}/{}/{NEXT}", request.offset, reader.topic_id)));
     let events = consume_stream(reader, request.clone())?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
     if request.start() == Start::Offset && request.offset < first {
         return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
     }
     let events = Answers::new(events, call.take());
-    let events = events.map(move |answer| Ok::<_, Infallible>(event(answer, &cluster, as_text)));
+    let events = stream::iter(place).chain(events.map(move |answer| event(answer, &cluster, as_text)));
+    let events = events.map(Ok::<_, Infallible>);
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY));
     // Without this header, nginx holds the events back until its buffer is full.
     Ok(([("x-accel-buffering", "no")], events).into_response())
@@ -77,21 +88,23 @@ fn json(shown: &impl Serialize) -> String {
     serde_json::to_string(shown).expect("strings and numbers always encode")
 }
 
-/// The last record that the client received.
+/// The last record that the client received, or the first one that it waits for.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub offset: u64,
     cluster: String,
     topic_id: u32,
-    fingerprint: u32,
+    /// `None` if the client waits for the record.
+    fingerprint: Option<u32>,
 }
 
 impl Seen {
     /// A data directory that went back to an earlier copy gives the same offsets to other records. A trimmed record cannot
     /// be compared, and passes.
     async fn check(&self, reader: &Reader) -> Result<(), Failure> {
+        let Some(seen) = self.fingerprint else { return Ok(()) };
         let is_same = match reader.consume(ConsumeRequest { offset: self.offset, ..ConsumeRequest::default() }).await {
-            Ok(found) => found.record.is_some_and(|record| fingerprint(&record) == self.fingerprint),
+            Ok(found) => found.record.is_some_and(|record| fingerprint(&record) == seen),
             Err(ApiError::OffsetOutOfRange { asked, first, .. }) => asked < first,
             Err(error) => return Err(error.into()),
         };
@@ -107,7 +120,8 @@ pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<Seen>, Failure
     let (offset, rest) = given.split_once('@').unwrap_or_default();
     let (cluster, rest) = rest.split_once('/').unwrap_or_default();
     let (topic_id, last) = rest.split_once('/').unwrap_or_default();
-    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(number(last))) {
+    let fingerprint = if last == NEXT { Some(None) } else { number(last).map(Some) };
+    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(fingerprint)) {
         Some((offset, (topic_id, fingerprint))) => {
             Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, fingerprint }))
         }
@@ -129,7 +143,7 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, fingerprint: 9 };
+        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, fingerprint: Some(9) };
         assert_eq!(parsed(b"18446744073709551614@c/7/9").ok(), Some(Some(last)));
         for bad in [&b"18446744073709551615@c/7/9"[..], b"-1@c/7/9", b"+1@c/7/9", b"one@c/7/9", b"1", b"1@c/7", b"\xff"]
         {
