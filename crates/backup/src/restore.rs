@@ -155,3 +155,24 @@ fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
     }
     Ok(())
 }
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+    use crate::manifest::{Finished, Position};
+    use seedlog_runtime::disk::SimDisk;
+
+    #[tokio::test]
+    async fn a_restore_until_a_time_is_refused_if_the_append_times_are_ahead() {
+        for (ahead_ms, wanted) in [(60_001, "a clock was wrong"), (60_000, "missing")] {
+            let mut target = Target::directory(Arc::new(SimDisk::new(1)), "/backup".as_ref());
+            target.lock().await.unwrap();
+            let after = Position { index: 1, records: 1, time_ms: 1_000 + ahead_ms };
+            let chunks = vec![ChunkInfo { file: "0.chunk".into(), bytes: 1, before: Position::default(), after }];
+            let finished = Some(Finished { chunks: 1, time_ms: 1_000 });
+            Manifest { cluster_id: String::new(), chunks, finished }.write(&mut target).await.unwrap();
+            let error = plan(&mut target, Some(Until::Time(500))).await.err().unwrap().to_string();
+            assert!(error.contains(wanted), "{error}");
+        }
+    }
+}

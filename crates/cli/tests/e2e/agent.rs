@@ -74,12 +74,19 @@ fn a_flag_goes_before_the_environment_that_before_the_file_and_that_before_the_d
         ("bootstrap", json!(false), json!({ "kind": "flag", "name": "--bootstrap" })),
         ("rpc-port", json!(2), json!({ "kind": "environment", "name": "SEEDLOG_RPC_PORT" })),
         ("heartbeat-ms", json!(200), from_file),
-        ("segment-bytes-max", json!(64 << 20), json!({ "kind": "default" })),
+        ("batch-bytes-max", json!(4 << 20), json!({ "kind": "default" })),
         ("data-dir", Value::Null, Value::Null),
     ];
     for (name, value, source) in wanted {
         assert_eq!([&shown[name]["value"], &shown[name]["source"]], [&value, &source], "{name}");
     }
+}
+
+#[test]
+fn a_node_with_little_memory_has_smaller_segments_unless_their_size_is_given() {
+    let mib = |args: &[&str]| printed(args, &[])["segment-bytes-max"]["value"].as_u64().unwrap() >> 20;
+    assert_eq!([mib(&["--memory", "256MiB"]), mib(&["--memory", "8GiB"])], [16, 64]);
+    assert_eq!(mib(&["--memory", "256MiB", "--segment-bytes-max", "64MiB"]), 64);
 }
 
 #[test]

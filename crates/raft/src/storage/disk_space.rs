@@ -255,6 +255,21 @@ mod tests {
         assert!(space.reserve(500).await.is_ok());
     }
 
+    #[cfg(not(madsim))]
+    #[test]
+    fn abandoned_requests_start_only_a_few_measurements() {
+        use futures_util::FutureExt as _;
+        let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+        let _entered = runtime.enter();
+        // The only thread is busy, so no measurement ends.
+        let (_release, released) = std::sync::mpsc::channel::<()>();
+        runtime.spawn_blocking(move || released.recv());
+        let space = space(100_000, 8_000);
+        (0..100).for_each(|_| assert!(space.reserve(50_000).now_or_never().is_none()));
+        // Each measurement has a reference.
+        assert_eq!(Arc::strong_count(&space), 1 + MEASURING_MAX);
+    }
+
     #[tokio::test]
     async fn records_are_refused_at_the_reserve_and_small_requests_at_its_last_part() {
         for (free, records, small) in
