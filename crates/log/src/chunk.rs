@@ -18,7 +18,7 @@ pub(crate) struct Chunk {
 
 impl Chunk {
     const BYTES_MIN: usize = 4 << 10;
-    const BYTES_MAX: usize = 1 << 20;
+    pub const BYTES_MAX: usize = 1 << 20;
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
     pub fn header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {

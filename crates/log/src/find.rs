@@ -13,9 +13,13 @@ use crate::segment::format::{Frame, FrameHeader};
 use crate::state::batch::Append;
 use crate::state::extents::Location;
 use crate::state::partition::PartitionId;
+use bytes::Bytes;
 use seedlog_records::Batch;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A read of relocated records takes up to so many bytes more from the disk than it returns.
+const RELOCATED_PART_BYTES: usize = 64 << 10;
 
 /// A batch as its producer wrote it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +45,7 @@ impl StoredBatch {
 
 impl Reader {
     /// The batches with the records `from_offset..end_offset`, which the partition must have had: at least one unless
-    /// the range is empty, and about `bytes_max` bytes at most.
+    /// the range is empty, and about `bytes_max` bytes at most. They keep at most a few times their size in memory.
     ///
     /// # Errors
     /// [`ReadError::Trimmed`] or [`ReadError::Purged`] if the segment of a record is gone. Other errors name the file and
@@ -57,7 +61,13 @@ impl Reader {
             let Append { batch, .. } = Append::decode(&payload).expect("the frame was checked when it was read");
             StoredBatch { first_offset: placement.first_offset, term: id.term, append_time_ms: time_ms, batch }
         };
-        Ok(self.record_frames(&location.into(), from_offset..end_offset, bytes_max)?.into_iter().map(stored).collect())
+        let mut frames = self.record_frames(&location.into(), from_offset..end_offset, bytes_max)?;
+        // A frame keeps the whole chunk that was read for it. A copy frees the chunk.
+        let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
+        if bytes < bytes_max.clamp(RELOCATED_PART_BYTES, Chunk::BYTES_MAX) / 2 {
+            frames.iter_mut().for_each(|frame| frame.payload = Bytes::copy_from_slice(&frame.payload));
+        }
+        Ok(frames.into_iter().map(stored).collect())
     }
 
     /// The frames of [`Reader::batches`].

@@ -28,6 +28,7 @@ pub mod http;
 mod kafka;
 mod leader_hint;
 mod limits;
+mod member_calls;
 #[cfg(not(madsim))]
 mod only_writes_large;
 mod open;

@@ -5,6 +5,7 @@ use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
 use crate::guard::GuardedNode;
 use crate::limits::Limits;
+use crate::member_calls::MemberCalls;
 use crate::partitioning::RoundRobin;
 use crate::program::Program;
 use crate::stopping::Stopping;
@@ -64,6 +65,7 @@ struct Shared {
     decoder: Decoder,
     /// Has a permit for each compressed batch that may be checked now.
     decompressions: Arc<Semaphore>,
+    member_calls: MemberCalls,
     /// Has one permit, for the diagnosis that reads the node's files.
     diagnoses: Arc<Semaphore>,
     /// Has one permit. See [`Service::turn_for_all_offsets`].
@@ -101,6 +103,7 @@ impl Service {
             traffic: Arc::default(),
             decoder: Decoder::default(),
             decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
+            member_calls: MemberCalls::default(),
             diagnoses: Arc::new(Semaphore::new(1)),
             walks: Semaphore::new(1),
             #[cfg(feature = "http")]
@@ -241,6 +244,10 @@ impl Service {
     #[cfg(feature = "http")]
     pub(crate) fn activity(&self) -> &crate::activity::Activity {
         &self.shared.activity
+    }
+
+    pub(crate) fn member_calls(&self) -> &MemberCalls {
+        &self.shared.member_calls
     }
 
     pub(crate) fn decompressions(&self) -> Arc<Semaphore> {

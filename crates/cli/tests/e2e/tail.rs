@@ -129,11 +129,14 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
 #[test]
 fn a_client_that_reconnects_before_its_first_record_misses_none() {
     let node = Node::start_with(&[]);
-    produce(&node, "old");
-    let last_event = Events::open(&node, "start=latest", "").line().replace("id:", "Last-Event-ID:");
-    produce(&node, "first");
-    let mut again = Events::open(&node, "start=latest&values=text", &format!("{last_event}\r\n"));
-    assert_eq!(again.next().data["value_text"], "first");
+    // The second time, the id names the record before, so that the node can notice another history.
+    for (value, is_empty) in [("first", true), ("second", false)] {
+        let last_event = Events::open(&node, "start=latest", "").line().replace("id:", "Last-Event-ID:");
+        assert_eq!(last_event.ends_with("/next"), is_empty, "{last_event}");
+        produce(&node, value);
+        let mut again = Events::open(&node, "start=latest&values=text", &format!("{last_event}\r\n"));
+        assert_eq!(again.next().data["value_text"], value);
+    }
 }
 
 #[test]

@@ -52,7 +52,9 @@ impl Scrub {
 
     /// Reads about `bytes_max` bytes, and never more than one segment.
     pub fn step(&mut self, bytes_max: usize) -> Scrubbed {
-        let mut current = match self.current.take() {
+        // The open file of a purged segment would keep its disk space.
+        let exists = |scrub: &SegmentScrub| self.repairer.reader.segments.table().position(&scrub.segment).is_some();
+        let mut current = match self.current.take().filter(exists) {
             Some(current) => current,
             None => {
                 let table = self.repairer.reader.segments.table();

@@ -77,6 +77,17 @@ fn only_a_few_closed_segments_have_open_files_and_a_start_opens_none() {
 }
 
 #[test]
+fn the_scrub_leaves_a_purged_segment_at_once() {
+    let mut log = log_of(60, &tiny());
+    let mut scrub = Scrub::new(log.repairer(&tiny()));
+    assert!(matches!(scrub.step(1), Scrubbed::Sound { .. }));
+    log.opened.writer.purge(30).unwrap().remove().unwrap();
+    log.disk.opened.lock().unwrap().clear();
+    scrub.step(1);
+    assert!(log.disk.opened.lock().unwrap().contains(&log.files(".store")[0]));
+}
+
+#[test]
 fn a_start_reads_the_first_and_the_newest_states_and_the_scrub_reads_the_others() {
     let config = Config { start_check_bytes_max: 0, ..tiny() };
     let mut log = log_of(60, &config);
@@ -219,6 +230,17 @@ unsafe impl GlobalAlloc for Counting {
         // SAFETY: as above.
         unsafe { System.dealloc(pointer, layout) }
     }
+}
+
+#[test]
+fn a_small_batch_does_not_keep_the_bytes_that_were_read_after_it() {
+    let mut log = log_of(0, &Config { segment_bytes_max: 8 << 20, ..tiny() });
+    append(&mut log.opened, &["small", &"x".repeat(2 << 20), "small"]);
+    let batches = log.opened.reader.batches(0, 0, 3, 1 << 20).unwrap();
+    assert_eq!(batches.len(), 1);
+    let with_the_batch = ALLOCATED.get();
+    drop(batches);
+    assert!(with_the_batch - ALLOCATED.get() < 1_000, "{} bytes", with_the_batch - ALLOCATED.get());
 }
 
 /// Creates a log of sparse 64 MiB segments and opens it. Returns the allocated bytes that the open log keeps.

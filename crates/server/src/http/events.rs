@@ -1,8 +1,8 @@
 //! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
 //! `OFFSET@CLUSTER/TOPIC_ID/CHECKSUM`. A client that reconnects with Last-Event-ID, as browsers do, continues after
 //! the last record it received. It gets an error from another cluster, from a new topic with the same name, and from a
-//! partition that has lost this record. A tail that must wait for its first record sends the id
-//! `OFFSET@CLUSTER/TOPIC_ID/next` without data, so that a client that reconnects before this record misses none.
+//! partition that has lost this record. A tail that must wait for its first record sends an id without data, so that a
+//! client that reconnects early misses no record. It is the id of the record before, or `OFFSET@CLUSTER/TOPIC_ID/next`.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -18,14 +18,17 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{StreamExt as _, stream};
-use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Start};
+use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
 use seedlog_api::{ApiError, fingerprint};
+use seedlog_runtime::clock;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::Duration;
 
 /// Stands for the checksum in the id of a record that the client has not received yet.
 const NEXT: &str = "next";
+/// A read waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
+const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
 
@@ -59,7 +62,7 @@ pub async fn tail(
     let (first, next) = reader.partition.range();
     let cluster = shown_cluster_id(service.cluster_id());
     let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));
-    let place = waits.then(|| Event::default().id(format!("{}@{cluster}/{}/{NEXT}", request.offset, reader.topic_id)));
+    let place = if waits { Some(place(&reader, &cluster, request.offset).await) } else { None };
     let events = consume_stream(reader, request.clone())?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
     if request.start() == Start::Offset && request.offset < first {
@@ -73,11 +76,27 @@ pub async fn tail(
     Ok(([("x-accel-buffering", "no")], events).into_response())
 }
 
+/// The event that says where a tail starts.
+async fn place(reader: &Reader, cluster: &str, offset: u64) -> Event {
+    let before = async {
+        let offset = offset.checked_sub(1).filter(|before| *before < reader.partition.range().1)?;
+        reader.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await.ok()?.record
+    };
+    Event::default().id(match clock::timeout(BEFORE_WAITS_MAX, before).await {
+        Ok(Some(record)) => id(&record, cluster, reader.topic_id),
+        _ => format!("{offset}@{cluster}/{}/{NEXT}", reader.topic_id),
+    })
+}
+
+fn id(record: &Record, cluster: &str, topic_id: u32) -> String {
+    format!("{}@{cluster}/{topic_id}/{}", record.offset, fingerprint(record))
+}
+
 fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool) -> Event {
     match answer {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            let id = format!("{}@{cluster}/{}/{}", record.offset, consumed.topic_id, fingerprint(&record));
+            let id = id(&record, cluster, consumed.topic_id);
             Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),

@@ -109,6 +109,7 @@ async fn coordinate(
         let refusal = BadGroup::TooLarge { bytes, max: GROUP_BYTES_MAX };
         return Err(KafkaError::new(code_of(refusal), refusal));
     }
+    let _call = service.member_calls().begin(&request)?;
     Ok(select! {
         response = group.coordinate(request) => response.map_err(|error| service.read_error(error, "")),
         () = closed => Err(ApiError::NoLeader),
