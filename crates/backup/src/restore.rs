@@ -10,6 +10,7 @@ use rand::Rng as _;
 use seedlog_log::{Checkpoint, Config, Entry, TopicInfo, WriteError, Writer};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::memory::Budget;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -132,7 +133,9 @@ async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -
 /// Creates a log that begins after `before`.
 fn begin(disk: Arc<dyn Disk>, dir: &Path, before: &Checkpoint) -> Result<Writer, Error> {
     let salt = seedlog_runtime::rng("log salt").next_u64();
-    let mut writer = seedlog_log::open(disk, dir, Config { salt, ..Config::default() })?.writer;
+    // A node of any size must be able to repair these segments.
+    let segment_bytes_max = Budget::MIN.segment_bytes();
+    let mut writer = seedlog_log::open(disk, dir, Config { salt, segment_bytes_max, ..Config::default() })?.writer;
     if before.last.is_some() {
         writer.install(before)?.remove()?;
     }

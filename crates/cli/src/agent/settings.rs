@@ -12,7 +12,7 @@ use crate::moment::Age;
 use crate::size::Size;
 use clap::ArgMatches;
 use seedlog_agent::{ClientAddrs, Config};
-use seedlog_runtime::memory;
+use seedlog_runtime::memory::{self, Budget};
 use seedlog_trace::{Endpoint, Ratio};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -125,8 +125,8 @@ impl Settings {
         let path = matches.get_one::<String>("config-file");
         let file = path.map(|path| File::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
         let mut settings = Settings::of_layers(Layers::new(matches, file, &names().collect::<Vec<_>>())?)?;
-        // A repair holds a segment in memory twice.
-        let (segment, most) = (&mut settings.segment_bytes_max, Size((settings.memory.value.0 >> 24).max(1) << 20));
+        let budget = Budget::new(settings.memory.value.0).unwrap_or(Budget::MIN);
+        let (segment, most) = (&mut settings.segment_bytes_max, Size(budget.segment_bytes()));
         if segment.from == Source::Default && segment.value > most {
             segment.value = most;
             let shown = settings.shown.iter_mut().filter(|shown| shown.name == "segment-bytes-max");

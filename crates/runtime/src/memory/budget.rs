@@ -66,6 +66,11 @@ impl Budget {
         (self.0 / 256).min(4 * MIB)
     }
 
+    /// The largest segment that a repair can hold in memory twice, in whole MiB.
+    pub fn segment_bytes(self) -> u64 {
+        (self.0 / 16 / MIB * MIB) as u64
+    }
+
     /// How many threads may run tasks. Each may decode or encode the largest message.
     pub fn threads(self) -> usize {
         (self.0 / (128 * MIB)).max(2)
