@@ -159,7 +159,7 @@ fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
     Ok(())
 }
 
-#[cfg(all(test, not(madsim)))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::manifest::{Finished, Position};

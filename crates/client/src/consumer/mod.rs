@@ -29,6 +29,9 @@ use tokio::sync::mpsc;
 /// The group gets each record at least once. A record comes twice only if a member ends without [`Consumer::close`], or
 /// exceeds a timeout of its [`ConsumerOptions`]. A rebalance and a change of the cluster's leader repeat no record.
 ///
+/// A gap: a consumer that joins again forgets its last record. So it may miss that the cluster's data went back to an
+/// earlier copy, and then goes on from the offsets that the group has in that copy.
+///
 /// ```
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
