@@ -14,7 +14,7 @@ pub enum Error {
     /// A status without details: from the connection, a proxy, or a newer node.
     #[error("{}{}", .code.description(), if .message.is_empty() { String::new() } else { format!(": {}", .message) })]
     Status { code: Code, message: String },
-    #[error("the connection broke before the answer; the node may have done what was asked")]
+    #[error("the connection broke before the answer; the node may have carried out the request")]
     ConnectionBroken,
     #[error("no answer within {after:?}")]
     Deadline { after: Duration },

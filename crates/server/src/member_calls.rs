@@ -27,7 +27,7 @@ impl MemberCalls {
     /// `None` for a request with a small answer, and for the join of a new member.
     ///
     /// # Errors
-    /// If the member has too many calls. It may try again.
+    /// If the member has too many calls. The member may try again.
     pub fn begin(&self, request: &Request) -> Result<Option<MemberCall<'_>>, ApiError> {
         let id = match request {
             Request::Join(join, _) if join.member_id.is_empty() => join.instance_id.as_ref(),

@@ -77,7 +77,7 @@ pub struct Names(pub Vec<String>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
 
-/// Each type has its [`Kind`], its name, what is expected, and the functions from and to text.
+/// Each type has its [`Kind`], its name, a description of valid values, and the functions from and to text.
 macro_rules! values {
     ($($type:ty: $kind:ident, $name:literal, $expected:expr, $from:expr, $to:expr;)+) => {$(
         impl Value for $type {

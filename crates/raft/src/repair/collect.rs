@@ -18,7 +18,7 @@ pub(super) struct Repair {
     pub plan: RepairPlan,
     /// How many bytes of payload one round fetches.
     pub round_bytes: usize,
-    /// What was missing before the last round.
+    /// The damage before the last round.
     pub before: Option<DamageReport>,
     pub fetched: usize,
     /// The value of `fetched` before the last round.
