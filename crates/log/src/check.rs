@@ -15,8 +15,8 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The most segments that a start scans without a special reason.
-const SCANNED_MAX: u64 = 16;
+/// The most segments that a start scans without a special reason, and the most committed ones whose scans it keeps.
+const SCANNED_MAX: usize = 16;
 
 /// The small files and store headers of a log.
 pub(crate) struct LogFiles {
@@ -44,6 +44,17 @@ impl SegmentFiles {
     pub fn state(&self, disk: &dyn Disk, dir: &Path) -> Option<&Checkpoint> {
         let state = self.state.get_or_init(|| read_state(disk, dir, self.first_index()));
         state.as_ref().ok()?.as_ref()
+    }
+
+    /// As [`SegmentFiles::state`], but a sound state does not stay in memory. For loops over all segments.
+    pub fn state_once(&self, disk: &dyn Disk, dir: &Path) -> Option<Checkpoint> {
+        if self.state.get().is_none() {
+            match read_state(disk, dir, self.first_index()) {
+                Ok(Some(state)) => return Some(state),
+                unusable => _ = self.state.set(unusable),
+            }
+        }
+        self.state(disk, dir).cloned()
     }
 
     /// The error, if only a newer version can read the state file.
@@ -127,8 +138,6 @@ impl LogFiles {
     /// - the segment before a missing or damaged state, from which the state is computed
     /// - everything from the last entry that is known to be committed
     /// - everything from the segment that contains the entry `first_damaged`
-    ///
-    /// A gap: the last two cases keep the checkpoints of any number of segments in memory.
     pub fn check(
         &self,
         disk: &dyn Disk,
@@ -158,9 +167,9 @@ impl LogFiles {
 
     /// Which segments to scan: those from the number `first` on, and each one after which the state must be computed.
     fn to_scan(&self, disk: &dyn Disk, dir: &Path, first: usize) -> Vec<bool> {
-        let mut scanned = vec![false; self.segments.len()];
+        let mut scanned = vec![true; self.segments.len()];
         let mut state_follows = true;
-        for (at, segment) in self.segments.iter().enumerate().rev() {
+        for (at, segment) in self.segments.iter().enumerate().take(first + 1).rev() {
             scanned[at] = at >= first || !state_follows;
             state_follows = segment.has_state && (!scanned[at] || segment.state(disk, dir).is_some());
         }
@@ -177,7 +186,7 @@ impl LogFiles {
             let store = path(dir, first_index, "store");
             let computed = before.take();
             let is_needed = at == 0 || to_scan[at] || computed.is_some();
-            let state = if is_needed { segment.state(disk, dir).cloned() } else { None };
+            let state = if is_needed { segment.state_once(disk, dir) } else { None };
             if let (Some(state), Some(computed)) = (&state, &computed)
                 && state != computed
             {
@@ -215,6 +224,11 @@ impl LogFiles {
                 entries_if_closed: next.map(|next| (next - first_index) as u32),
                 scanned,
             });
+            if let Some(old) = at.checked_sub(SCANNED_MAX).filter(|old| *old > 0)
+                && Some(segments[old + 1].info.first_index) <= committed
+            {
+                segments[old].forget_scan();
+            }
         }
         // Only committed entries are purged.
         committed = committed.max(segments[0].info.first_index.checked_sub(1));
@@ -240,7 +254,7 @@ impl LogFiles {
         let mut first = self.segments.len();
         for (at, segment) in self.segments.iter().enumerate().rev() {
             // The checkpoints of each scanned segment stay in memory, however small the segment is.
-            bytes += segment.store.bytes.max((bytes_max / SCANNED_MAX).min(1 << 30));
+            bytes += segment.store.bytes.max((bytes_max / SCANNED_MAX as u64).min(1 << 30));
             // Always scan the last two segments, because the last one may be empty.
             if at + 2 < self.segments.len() && bytes > bytes_max {
                 break;
@@ -259,8 +273,16 @@ pub(crate) struct CheckedSegment {
     /// The checkpoint before the first entry. `None` if the checks did not need it.
     pub before: Option<Checkpoint>,
     pub entries_if_closed: Option<u32>,
-    /// `None` if the store was not read.
+    /// `None` if the store was not read, or if the start does not need the result.
     pub scanned: Option<Scan>,
+}
+
+impl CheckedSegment {
+    /// Frees the memory of a sound, committed segment. Its index stays as it is: each read checks the index.
+    fn forget_scan(&mut self) {
+        self.scanned = None;
+        self.before.take_if(|_| !self.state_missing);
+    }
 }
 
 pub(crate) struct CheckedLog {
@@ -287,4 +309,31 @@ pub struct Torn {
     pub file: PathBuf,
     pub position: u64,
     pub what: &'static str,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, Entry, EntryId, Kind, open};
+    use seedlog_runtime::disk::RealDisk;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_check_of_the_whole_log_keeps_the_checkpoints_of_few_segments() {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(RealDisk::new()));
+        let config = Config { index_rows_max: 1, ..Config::default() };
+        let mut writer = open(disk.clone(), dir.path(), config).unwrap().writer;
+        for index in 0..40 {
+            let id = EntryId { term: 1, index };
+            writer.write(&[Entry { id, kind: Kind::Blank, time_ms: 0, payload: Bytes::new().into() }]).unwrap();
+            writer.sync().unwrap();
+            writer.set_committed(index);
+        }
+        let files = LogFiles::read(&*disk, dir.path()).unwrap();
+        let checked = files.check(&*disk, dir.path(), 0, Some(0)).unwrap();
+        assert!(checked.segments.len() >= 40);
+        let kept = checked.segments.iter().filter(|it| it.before.is_some() || it.scanned.is_some()).count();
+        let read = files.segments.iter().filter(|it| it.state.get().is_some()).count();
+        assert_eq!((kept, read), (SCANNED_MAX + 1, 2));
+    }
 }

@@ -89,7 +89,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
         files => files?,
     };
     for segment in &mut files.segments {
-        segment.state(disk, dir);
+        segment.state_once(disk, dir);
         match segment.take_state_damage() {
             Some(OpenError::DamagedFile { path, what }) => report.note(path, what),
             Some(error) => return Err(error),
@@ -105,8 +105,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     for (at, segment) in files.segments.iter().enumerate() {
         // Without a state, the segment starts where the one before ends.
         let Some(before) = segment
-            .state(disk, dir)
-            .cloned()
+            .state_once(disk, dir)
             .or_else(|| (after.next_index() == segment.first_index()).then(|| after.clone()))
         else {
             continue;
