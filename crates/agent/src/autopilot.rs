@@ -11,7 +11,7 @@ use seedlog_log::FeatureLevel;
 use seedlog_raft::{ChangeError, LAG_MAX, Node, Peer, Role, Status};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{buggify, select, watch};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +31,9 @@ const PROGRESS: Duration = Duration::from_millis(50);
 
 /// For how long a member has not answered the leader's calls. `None` if it answers.
 type Silence<'a> = &'a dyn Fn(u64) -> Option<Duration>;
+
+/// The changes that have failed, by their text: the last error, and how often it came in a row.
+type Failures = BTreeMap<String, (String, u32)>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Change {
@@ -87,7 +90,7 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
     let mut changes = node.membership().changes();
     let mut progress = node.membership().changes();
     let mut reports = Reports::default();
-    let mut failure = (String::new(), 0);
+    let mut failures = Failures::new();
     loop {
         let members = seen.borrow_and_update().clone();
         let (status, now) = (node.monitor().status(), clock::now());
@@ -95,11 +98,15 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
             return node.fail(taken);
         }
         reports.update(&node, &status, &members, now);
-        let change = decide(&status, &members, &|node_id| node.monitor().unreachable_for(node_id), now, grace);
+        let silence = |node_id| node.monitor().unreachable_for(node_id);
+        let change = decide(&status, &members, &silence, &failures, now, grace);
         let failed = change.is_some();
+        if !failed {
+            failures.clear();
+        }
         if let Some(change) = change
             && !buggify!("autopilot_hesitates")
-            && carry_out(&node, change, &mut failure).await
+            && carry_out(&node, change, &mut failures).await
         {
             continue;
         }
@@ -149,9 +156,8 @@ fn gone(seen: &Members, node_id: u64) -> Option<(Instant, bool)> {
     }
 }
 
-/// Returns whether the change was made, so that the next decision can follow at once. `failure` is the last
-/// failure, and how often it came in a row.
-async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> bool {
+/// Returns whether the change was made, so that the next decision can follow at once.
+async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool {
     let done = match &change {
         Change::AddLearner(member) => {
             let (name, rpc_addr) = (member.name.clone(), member.rpc_addr.clone());
@@ -169,7 +175,7 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
     };
     match done {
         Ok(()) => {
-            *failure = (String::new(), 0);
+            failures.remove(&change.to_string());
             tracing::info!("changed the membership: {change}");
         }
         // An operator's change is under way, and `status` may show it half done.
@@ -177,6 +183,7 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
         // For example, this node no longer leads. The next decision tries again.
         Err(ref error) => {
             let message = format!("could not {change}: {error}");
+            let failure = failures.entry(change.to_string()).or_default();
             if message != failure.0 {
                 *failure = (message, 0);
             }
@@ -190,7 +197,14 @@ async fn carry_out(node: &Node, change: Change, failure: &mut (String, u32)) -> 
 }
 
 /// The next change to make, if this node leads.
-fn decide(status: &Status, seen: &Members, silence: Silence<'_>, now: Instant, grace: Duration) -> Option<Change> {
+fn decide(
+    status: &Status,
+    seen: &Members,
+    silence: Silence<'_>,
+    failures: &Failures,
+    now: Instant,
+    grace: Duration,
+) -> Option<Change> {
     if status.role != Role::Leader {
         return None;
     }
@@ -207,6 +221,7 @@ fn decide(status: &Status, seen: &Members, silence: Silence<'_>, now: Instant, g
             return Some(Change::Update { node_id: node.node_id, name: name.clone(), level });
         }
     }
+    let mut additions = Vec::new();
     for known in alive() {
         let node = &known.member;
         let is_ours = node.cluster_id == seen.me.cluster_id && node.cluster_id != 0;
@@ -216,10 +231,18 @@ fn decide(status: &Status, seen: &Members, silence: Silence<'_>, now: Instant, g
         // So does a node with the name of a live member.
         let is_taken = status.members.iter().any(|m| m.name == node.name && is_alive(status, seen, m.node_id));
         if is_ours && node.joining && !is_member && is_new_enough && !is_taken {
-            return Some(Change::AddLearner(node.clone()));
+            additions.push(Change::AddLearner(node.clone()));
         }
     }
-    learner_to_promote(status, seen, silence).or_else(|| member_to_remove(status, seen, silence, now, grace))
+    // A node that cannot be added must not hold up the other changes.
+    let failed = |change: &Change| failures.get(&change.to_string()).map_or(0, |(_, count)| *count);
+    let addition = additions.into_iter().min_by_key(failed);
+    if addition.as_ref().is_some_and(|addition| failed(addition) == 0) {
+        return addition;
+    }
+    learner_to_promote(status, seen, silence)
+        .or_else(|| member_to_remove(status, seen, silence, now, grace))
+        .or(addition)
 }
 
 /// This node counts as alive, although gossip lists only the other nodes.
@@ -289,13 +312,12 @@ fn member_to_remove(
 mod tests {
     use super::*;
     use seedlog_gossip::Known;
-    use std::collections::BTreeMap;
 
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// The decision if no member answers the leader's calls, so that gossip alone counts.
     fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
-        super::decide(status, seen, &|_| Some(Duration::MAX), now, grace)
+        super::decide(status, seen, &|_| Some(Duration::MAX), &Failures::new(), now, grace)
     }
 
     fn member(node_id: u64) -> Member {
@@ -352,6 +374,21 @@ mod tests {
         assert_eq!(decide(&status, &seen, now, HOUR), None);
         seen.others.get_mut(&2).unwrap().member.cluster_id = 0;
         assert_eq!(decide(&status, &seen, now, HOUR), None);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_cannot_be_added_holds_up_no_other_change() {
+        let now = clock::now();
+        let alive = [2, 3, 4].map(|node_id| (node_id, State::Alive));
+        let add = |node_id| Change::AddLearner(member(node_id));
+        let next = |is_voter, counts: [u32; 2]| {
+            let (status, seen) = world(&[(1, true), (2, is_voter)], &alive, now);
+            let failures = (3..).zip(counts).map(|(id, count)| (add(id).to_string(), (String::new(), count))).collect();
+            super::decide(&status, &seen, &|_| None, &failures, now, HOUR).unwrap()
+        };
+        assert_eq!(next(false, [1, 0]), add(4));
+        assert!(matches!(next(false, [1, 1]), Change::Promote { node_id: 2, .. }));
+        assert_eq!((next(true, [1, 1]), next(true, [2, 1])), (add(3), add(4)));
     }
 
     #[tokio::test]
@@ -429,10 +466,10 @@ mod tests {
         let members = [(1, true), (2, true), (3, true), (13, false)];
         let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
         let (status, seen) = world(&members, &others, now);
-        assert_eq!(super::decide(&status, &seen, &|_| None, now + HOUR, HOUR), None);
+        assert_eq!(super::decide(&status, &seen, &|_| None, &Failures::new(), now + HOUR, HOUR), None);
         // The grace period begins with its last answer.
         let (status, seen) = world(&members[..3], &others[..2], now);
-        assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), now + HOUR, HOUR), None);
+        assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), &Failures::new(), now + HOUR, HOUR), None);
     }
 
     #[tokio::test]

@@ -1,10 +1,11 @@
 //! A node stays within its memory, and answers its health checks, whatever its clients do.
 
-use crate::cluster::within;
+use crate::cluster::{free_ports, within};
 use crate::faults::memory::sample;
 use crate::metrics::Metrics;
-use crate::node::{Node, SOON, must};
+use crate::node::{Node, SOON, members, must, seedlog};
 use crate::preloaded::compile;
+use crate::process::Process;
 use crate::tls::raw::{PREFACE, frame};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
@@ -182,4 +183,21 @@ fn calls_whose_requests_never_arrive_count_for_their_connection() {
     let calls: Vec<u8> = (0..1000).flat_map(|call| frame(HEADERS, END_HEADERS, 2 * call + 1, &head)).collect();
     let _held = hold(&small.node.rpc, 20, &[PREFACE, &calls].concat());
     small.holds_after(19.0, "memory_connections_total");
+}
+
+#[test]
+fn a_leader_adds_no_more_nodes_than_its_memory_allows() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = |name: &str| dir.path().join(name).display().to_string();
+    let gossip = format!("127.0.0.1:{}", free_ports().0 + 1);
+    let leader =
+        Node::agent(&["--data-dir", &data("leader"), "--bootstrap", "--bind-addr", &gossip, "--memory=192MiB"], &[]);
+    let _others = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| {
+        let mut agent = seedlog(&["agent", "--bind-addr=127.0.0.1:0", "--rpc-port=0", "--http-addr=none"]);
+        agent.args(["--data-dir", &data(name), "--node-name", name, "--start-join-addrs", &gossip]);
+        Process::start(name, agent.args(["--memory=192MiB", "--reserve-bytes=1MiB"]))
+    });
+    let count = |role: &str| members(&leader.rpc).iter().filter(|member| member["role"] == role).count();
+    within(SOON, || (["voter", "learner", "non-member"].map(count) == [6, 1, 1]).then_some(()));
+    within(SOON, || leader.stderr().contains("the cluster has 8 nodes, and the 192 MiB of its leader").then_some(()));
 }

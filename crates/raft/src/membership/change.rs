@@ -12,6 +12,7 @@ use openraft::{ChangeMembers, RaftMetrics, RaftState};
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
 use seedlog_log::FeatureLevel;
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{clock, select};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -36,9 +37,20 @@ impl Membership {
     /// Adds a learner. Works only on the leader.
     ///
     /// # Errors
-    /// [`ChangeError`].
+    /// [`ChangeError::Refused`] if this node has no memory for a further member. A node that has the name of a member
+    /// replaces it, and does not count. Other variants of [`ChangeError`] as usual.
     pub async fn add_learner(&self, node_id: u64, peer: Peer) -> Result<(), ChangeError> {
-        self.add_learner_locked(&self.try_lock_changes()?, node_id, peer).await
+        let lock = self.try_lock_changes()?;
+        let (members, budget) = (self.node.monitor().status().members, Budget::current());
+        if members.len() >= budget.nodes() && members.iter().all(|member| member.name != peer.name) {
+            let (count, mib, most) = (members.len(), budget.bytes() >> 20, budget.nodes());
+            let reason = format!(
+                "the cluster has {count} nodes, and the {mib} MiB of its leader allow {most}: remove a node, or raise \
+                 --memory"
+            );
+            return Err(ChangeError::Refused { reason });
+        }
+        self.add_learner_locked(&lock, node_id, peer).await
     }
 
     /// Makes the members in `add` voters and removes the voters in `remove`, in one change. If both are empty, finishes

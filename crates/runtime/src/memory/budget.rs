@@ -71,6 +71,12 @@ impl Budget {
         (self.0 / 16 / MIB * MIB) as u64
     }
 
+    /// How many nodes a cluster with this leader may have. The leader holds up to 16 MiB for each of the others. Eight
+    /// nodes are the most voters, and one that replaces a voter.
+    pub fn nodes(self) -> usize {
+        (self.0 / (32 * MIB)).max(8)
+    }
+
     /// How many threads may run tasks. Each may decode or encode the largest message.
     pub fn threads(self) -> usize {
         (self.0 / (128 * MIB)).max(2)
