@@ -3,13 +3,13 @@
 use crate::cluster::free_ports;
 use crate::node::{Node, SOON, must, run, text};
 use futures_util::future::join;
-use seedlog_client::{Cluster, Error, Start};
+use seedlog_client::{Cluster, ConsumerOptions, Error, Start, TailError};
 use seedlog_runtime::clock;
 use std::process::Command;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tails_and_backups_do_not_continue_in_another_history() {
+async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     let dir = tempfile::tempdir().unwrap();
     let [data, copy, target] = ["data", "copy", "backup"].map(|name| dir.path().join(name).display().to_string());
     let port = free_ports().0.to_string();
@@ -33,6 +33,8 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
         clock::timeout(SOON, both).await.unwrap().map(|read| read.map(|record| text(&record.value)))
     };
     assert_eq!(next().await, ["old"; 2].map(|value| Ok(value.to_owned())));
+    let mut member = cluster.consumer("g", ConsumerOptions::default()).await.unwrap();
+    while member.poll(1).await.unwrap().is_empty() {}
     // These two have read no record. Each waits for one.
     let (mut late_one, mut late_all) = (cluster.tail(Start::Latest), cluster.topic_tail(Start::Latest));
     let mut late = async |wait| {
@@ -51,6 +53,9 @@ async fn tails_and_backups_do_not_continue_in_another_history() {
     }
     assert_eq!(next().await, lost, "the partition has another record");
     assert_eq!(late(SOON).await, lost.clone().map(Result::err));
+    // The copy does not know the member. After its join, the error comes from its task and not from a read.
+    let ended = Err(TailError { partition: None, error: Error::OtherHistory { offset: 0 } });
+    clock::timeout(SOON, async { while member.poll(1).await != ended {} }).await.unwrap();
     let refused = run(&backup, b"");
     assert_eq!(refused.status.code(), Some(1));
     assert!(text(&refused.stderr).contains("has lost committed entries"), "{}", text(&refused.stderr));

@@ -3,6 +3,7 @@
 //! If a data directory goes back to an earlier copy, the cluster keeps its id and gives the same offsets, and even the
 //! same terms, to other records.
 
+use super::Cluster;
 use crate::client::{Client, Start};
 use crate::error::Error;
 use seedlog_api::fingerprint;
@@ -15,7 +16,7 @@ const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 /// Identifies the last record that a tail has read, or the one before its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LastRead {
+pub(crate) struct LastRead {
     pub offset: u64,
     pub term: u64,
     pub fingerprint: u32,
@@ -53,5 +54,12 @@ impl LastRead {
             },
         };
         if is_same { Ok(()) } else { Err(Error::OtherHistory { offset: self.offset }) }
+    }
+}
+
+impl Cluster {
+    /// [`LastRead::check`] at any node.
+    pub(crate) async fn check_last_read(self, last: LastRead) -> Result<(), Error> {
+        self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
     }
 }

@@ -17,6 +17,7 @@ mod tries;
 mod view;
 
 pub(crate) use coordinator::Coordinator;
+pub(crate) use last_read::LastRead;
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};

@@ -74,7 +74,7 @@ struct Place {
     end: u64,
     /// The partition is in `due` or in `reads`.
     is_planned: bool,
-    /// The record before `read_from`. If it is unknown, a read sets it.
+    /// The last record that was read. If there is none, a read sets the record before `read_from`.
     last: Arc<OnceLock<LastRead>>,
     /// When the last read ended, unless it failed.
     answered: Option<Instant>,
@@ -135,27 +135,32 @@ impl TopicTail {
 
     /// Makes the record at `offset` the next one of its partition.
     pub fn seek(&mut self, partition: u32, offset: u64) {
-        self.drop_place(partition);
-        self.places.insert(partition, Place::at(Start::Offset(offset), None));
+        // A consumer seeks by itself, so its history must stay the same.
+        let last = self.drop_place(partition).filter(|_| self.is_selective);
+        let last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
+        self.places.insert(partition, Place { last, ..Place::at(Start::Offset(offset), None) });
         self.plan(partition);
     }
 
-    /// A selective tail no longer reads the partition.
-    pub(crate) fn forget(&mut self, partition: u32) {
-        self.drop_place(partition);
+    /// A selective tail no longer reads the partition. Returns the last record that the tail has read there.
+    pub(crate) fn forget(&mut self, partition: u32) -> Option<LastRead> {
+        let last = self.drop_place(partition);
         if self.places.len() == READS_MAX {
             self.plan_all();
         }
+        last
     }
 
-    fn drop_place(&mut self, partition: u32) {
-        if self.places.remove(&partition).is_some() {
+    fn drop_place(&mut self, partition: u32) -> Option<LastRead> {
+        let place = self.places.remove(&partition);
+        if place.is_some() {
             self.due.retain(|due| *due != partition);
             self.reads.retain(|(read, _)| *read != partition);
         }
         if self.current == partition {
             self.received = Received::default();
         }
+        place?.last.get().copied()
     }
 
     /// The offset of the next record of the partition, if it is known.

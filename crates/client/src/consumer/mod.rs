@@ -29,8 +29,8 @@ use tokio::sync::mpsc;
 /// The group gets each record at least once. A record comes twice only if a member ends without [`Consumer::close`], or
 /// exceeds a timeout of its [`ConsumerOptions`]. A rebalance and a change of the cluster's leader repeat no record.
 ///
-/// A gap: a consumer that joins again forgets its last record. So it may miss that the cluster's data went back to an
-/// earlier copy, and then goes on from the offsets that the group has in that copy.
+/// If the cluster's data goes back to an earlier copy, the consumer fails with [`Error::OtherHistory`]. A new consumer
+/// goes on from the offsets that the group has in that copy.
 ///
 /// ```
 /// # #[tokio::main]
@@ -216,7 +216,8 @@ impl Consumer {
             }
             Change::Revoke(partitions, done) => {
                 for partition in partitions {
-                    self.tail.forget(partition);
+                    let last = self.tail.forget(partition).map(|last| (partition, last));
+                    self.shared.progress.send_modify(|progress| progress.last_reads.extend(last));
                     self.ends.remove(&partition);
                 }
                 self.is_assigned = false;

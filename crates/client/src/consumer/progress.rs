@@ -1,6 +1,6 @@
 //! The processed and the committed offsets of a consumer. The consumer and its task share them.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, LastRead};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset};
@@ -28,6 +28,8 @@ pub struct Progress {
     pub partitions: BTreeMap<u32, Position>,
     /// The member waits for the next generation.
     pub is_joining: bool,
+    /// The last records of the partitions that the member has given up since it last took some.
+    pub last_reads: BTreeMap<u32, LastRead>,
 }
 
 /// Each offset is that of the next record.
