@@ -61,9 +61,9 @@ impl Pair {
         self.copy.as_ref().is_some_and(|copy| end(copy) != end(earlier))
     }
 
-    /// Whether a partition of the copy has ever had a record.
-    pub fn has_copied(&self) -> bool {
-        self.copy.iter().flat_map(|copy| &copy.partitions).any(|partition| partition.last_time_ms != 0)
+    /// Whether no mirror has begun the copy yet.
+    pub fn is_new_copy(&self) -> bool {
+        self.copy.as_ref().is_none_or(|copy| copy.mirror_of.is_empty() && !was_written(copy))
     }
 
     /// Each cluster has the topic `default`. While the source does not use its own, the destination's stays as it is.

@@ -21,6 +21,8 @@ struct Run {
     first_ends: Option<BTreeMap<(u32, u32), u64>>,
     /// The last records of all partitions were compared, and nothing has failed since.
     is_compared: bool,
+    /// The copies that this run has begun, until they have moved to the first offsets of their sources.
+    new_copies: BTreeSet<String>,
     /// The topics that had records to copy in the last round.
     lagging: BTreeSet<String>,
     offsets_copied: Option<clock::Instant>,
@@ -81,6 +83,9 @@ impl Mirror {
         let mut turns = Vec::new();
         for pair in &mut pairs {
             let checked = pair.copy.clone();
+            if pair.is_new_copy() {
+                run.new_copies.insert(pair.source.name.clone());
+            }
             let id = self.claim(pair).await?;
             if let Some(checked) = checked.filter(|checked| pair.has_other_ends_than(checked)) {
                 self.check_claim(&run.claimed, checked).await?;
@@ -91,10 +96,11 @@ impl Mirror {
             for mut status in pair.partitions() {
                 let first_end = first_ends.get(&(pair.source.id, status.partition)).copied().unwrap_or(0);
                 if status.destination.end < if self.options.ends_at_end { first_end } else { status.source.end } {
-                    self.skip_trimmed(pair, &mut status, report).await?;
+                    self.skip_trimmed(pair, &mut status, run.new_copies.contains(&pair.source.name), report).await?;
                     turns.push((pair, status));
                 }
             }
+            run.new_copies.remove(&pair.source.name);
         }
         run.lagging = turns.iter().map(|(pair, _)| pair.source.name.clone()).collect();
         self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
@@ -140,12 +146,13 @@ impl Mirror {
         &self,
         pair: &Pair,
         status: &mut PartitionStatus,
+        is_new_copy: bool,
         report: Report<'_>,
     ) -> Result<(), MirrorError> {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let (topic, partition) = (status.topic.clone(), status.partition);
         // A new copy begins where the source begins, and has no record to lose.
-        if (trimmed.start > 0 || pair.has_copied()) && !self.options.skip_trimmed {
+        if !is_new_copy && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.

@@ -151,6 +151,16 @@ fn records_trimmed_before_they_were_copied_are_skipped_only_if_that_is_allowed()
 }
 
 #[test]
+fn a_copy_that_is_still_empty_does_not_skip_trimmed_records() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    at(&a, "topic create t");
+    once(&a, &b, &[]);
+    at(&a, "produce -t t -m lost");
+    at(&a, "topic trim t 1 --yes");
+    has(&refusal(&a, &b, &[]), "has deleted the offsets 0..1 of \"t\"");
+}
+
+#[test]
 fn a_record_that_the_destination_does_not_take_ends_it_there_and_nothing_behind_it_is_copied() {
     let a = Node::start_with(&[]);
     let dir = tempfile::tempdir().unwrap();
