@@ -16,7 +16,7 @@ pub struct StoppedNode {
     pub others: Vec<Peer>,
     /// Whether the other voters can acknowledge records without this node.
     pub others_suffice: bool,
-    /// Whether this node led in the newest term that it knows.
+    /// Whether this node led in the newest term that it knows, and has not begun its own removal.
     pub has_led: bool,
     /// Whether the node had lost the end of its log, and maybe records that it had acknowledged.
     pub is_tail_lost: bool,
@@ -49,7 +49,7 @@ impl StoppedNode {
             me: membership.get_node(&me).cloned(),
             others: others.map(|(_, peer)| peer.clone()).collect(),
             others_suffice: membership.get_joint_config().iter().any(suffice),
-            has_led,
+            has_led: has_led && membership.get_joint_config().iter().all(|voters| voters.contains(&me)),
             is_tail_lost,
         }
     }
@@ -64,7 +64,8 @@ mod tests {
     fn a_node_whose_removal_has_begun_may_lack_records() {
         let nodes: BTreeMap<u64, Peer> = [1, 2].map(|id| (id, Peer::default())).into();
         let membership = Membership::new(vec![[1, 2].into(), [2].into()], nodes).unwrap();
-        assert!(StoppedNode::of(&membership, 1, false, false).others_suffice);
+        let stopped = StoppedNode::of(&membership, 1, true, false);
+        assert!(stopped.others_suffice && !stopped.has_led);
     }
 
     #[test]

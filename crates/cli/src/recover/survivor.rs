@@ -96,7 +96,8 @@ impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Survivor { dir, identity, stopped, end } = self;
         let LogEnd { committed_records, appended_records, topics, time_ms, .. } = end;
-        writeln!(f, "{} has the data of {} ({identity}).", dir.display(), self.place().0)?;
+        let name = stopped.me.as_ref().map_or("a node that its cluster had removed", |me| &me.name);
+        writeln!(f, "{} has the data of {name} ({identity}).", dir.display())?;
         if !stopped.others.is_empty() {
             writeln!(f, "The other voters are {}.", names(stopped))?;
         }
