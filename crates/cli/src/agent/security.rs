@@ -96,18 +96,16 @@ impl Security {
         }
         let Some(Certificates { server, to_peers }) = self.certificates()? else { return Ok(()) };
         let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
-        config.tls = Some(ServerTls::open(disk.clone(), server, config.rpc_host(), subject_of).await?);
-        let to_peers = ClientTls::load(own)?;
+        let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
+        let acl = Acl::open(disk.clone(), Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
+        config.tls = Some(ServerTls::open(disk, server, config.rpc_host(), subject_of, only_nodes(acl.clone())).await?);
+        config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())));
+        config.acl = Some(acl);
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);
             if expires_ms < clock::wall_ms() as i64 {
                 tracing::error!("the {name} certificate expired at {}: renew it", moment::shown(expires_ms));
             }
-        }
-        if let [_, _, _, Some(model), Some(policy), _] = &self.files {
-            let acl = Acl::open(disk, Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
-            config.dialer = Dialer::with_tls(to_peers.only_to(only_nodes(acl.clone())));
-            config.acl = Some(acl);
         }
         Ok(())
     }

@@ -95,11 +95,13 @@ impl ClientTls {
     /// Refuses a new certificate of a node that its peers would refuse, while they accept the old one. Only a node
     /// knows which CA its servers trust: its own.
     fn may_replace(&self, old: &Contents, new: &Contents) -> Result<(), BadTlsFile> {
-        match (&self.files.own, self.fault_in(old), self.fault_in(new)) {
-            (Some(own), None, Some(fault)) if self.accepts.is_some() && old[1] != new[1] => {
-                let why = format!("the certificate {}", super::explain::of_certificate(&fault, "clients"));
-                Err(BadTlsFile::Unusable { path: own.cert.clone(), why })
-            }
+        let (Some(own), Some(accepts)) = (&self.files.own, &self.accepts) else { return Ok(()) };
+        let why_refused = |contents: &Contents| match self.fault_in(contents) {
+            Some(fault) => Some(format!("the certificate {}", super::explain::of_certificate(&fault, "clients"))),
+            None => accepts(&files::certificates(&own.cert, &contents[1]).ok()?[0]).err(),
+        };
+        match (why_refused(old), why_refused(new)) {
+            (None, Some(why)) if old[1] != new[1] => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
             _ => Ok(()),
         }
     }

@@ -1,5 +1,6 @@
 //! The server's side: which certificate it shows, and which clients it accepts.
 
+use super::client::Accepts;
 use super::expiry;
 use super::faults::server_fault;
 use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
@@ -54,7 +55,7 @@ pub(super) struct Current {
 impl ServerTls {
     /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
     /// use the new content. If it is broken, or if callers at `host` accept the old certificate and would refuse the
-    /// new one, they use the old content, and an error is logged.
+    /// new one, they use the old content, and an error is logged. `peers_accept` is what other nodes demand.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -63,12 +64,13 @@ impl ServerTls {
         files: ServerFiles,
         host: String,
         name_of: NameOf,
+        peers_accept: Accepts,
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca } = files.clone();
         let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
         let current = RwLock::new(Arc::new(Current::new(&files, &read, |_| Ok(()))?));
         let tls = Arc::new(ServerTls { files, name_of, current });
-        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, host)));
+        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, host, peers_accept)));
         Ok(tls)
     }
 
@@ -89,7 +91,7 @@ impl ServerTls {
     }
 }
 
-async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String) {
+async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String, peers_accept: Accepts) {
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {
@@ -97,7 +99,7 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String) {
             Some(read) => clock::timeout(CHECK_AGAIN, watched.changed()).await.map_or((read, false), |new| (new, true)),
         };
         let Some(tls) = tls.upgrade() else { return };
-        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &host);
+        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &host, &peers_accept);
         let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
         watched.note_rejection(next.as_ref().err());
         match next {
@@ -118,14 +120,24 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String) {
 
 impl Current {
     /// Refuses a new certificate that would lock out callers who accept the `old` one.
-    fn may_replace(&self, old: &Current, files: &ServerFiles, host: &str) -> Result<(), BadTlsFile> {
+    fn may_replace(
+        &self,
+        old: &Current,
+        files: &ServerFiles,
+        host: &str,
+        peers_accept: &Accepts,
+    ) -> Result<(), BadTlsFile> {
         let fault = |of: &Current| server_fault(&of.chain, of.peer_roots.clone(), &files.peer_ca, host);
-        match (fault(old), fault(self)) {
-            (Ok(None), Ok(Some(fault))) if self.chain != old.chain => {
-                Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why: format!("the certificate {fault}") })
-            }
-            _ => Ok(()),
-        }
+        let why = match (fault(old), fault(self)) {
+            _ if self.chain == old.chain => return Ok(()),
+            (Ok(None), Ok(Some(fault))) => format!("the certificate {fault}"),
+            (Ok(None), _) => match (peers_accept(&old.chain[0]), peers_accept(&self.chain[0])) {
+                (Ok(()), Err(why)) => why,
+                _ => return Ok(()),
+            },
+            _ => return Ok(()),
+        };
+        Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why })
     }
 
     /// The metrics show the certificates only if `check` accepts them.

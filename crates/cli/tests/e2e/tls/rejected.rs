@@ -25,8 +25,12 @@ fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() 
     std::fs::write(certs.file("policy.csv"), "p, root\n").unwrap();
     std::fs::write(certs.file("gossip.key"), "no key\n").unwrap();
     rejects(&["server.pem", "policy.csv", "gossip.key"]);
-    certs.allow(&[("root", "admin")]);
+    certs.allow(&[("root", "admin"), ("server", "peer")]);
     certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
+    rejects(&["gossip.key"]);
+    certs.issue("server", &["--cn", "no-peer"]);
+    rejects(&["\"no-peer\" the action peer", "gossip.key"]);
+    certs.issue("server", &["--cn", "server"]);
     rejects(&["gossip.key"]);
     certs.issue("server", &["--host", "elsewhere.example.org"]);
     rejects(&["server.pem", "gossip.key"]);
