@@ -7,7 +7,7 @@ mod bench;
 mod certs;
 mod change;
 #[cfg(target_os = "linux")]
-mod closed_stdout;
+mod closed_streams;
 mod connect;
 mod consume;
 mod debug_bundle;

@@ -9,6 +9,7 @@ use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_backup::{Error, Taken, Target, take};
+use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
 use std::sync::Arc;
@@ -78,5 +79,9 @@ fn target(given: &str) -> Result<Target, Failure> {
         )));
     }
     let dir = std::path::absolute(given).map_err(|error| Failure::usage(format!("{given:?}: {error}")))?;
-    Ok(Target::directory(Arc::new(RealDisk::new()), &dir))
+    let disk = Arc::new(RealDisk::new());
+    if DataDir::is_one(&*disk, &dir).unwrap_or(false) {
+        return Err(Failure::usage(format!("{given:?} is the data directory of a node, and cannot hold a backup")));
+    }
+    Ok(Target::directory(disk, &dir))
 }

@@ -4,6 +4,7 @@ use crate::node::{Node, must, run, seedlog, text};
 use crate::preloaded::json_of;
 use serde_json::{Value, json};
 use std::io::Read as _;
+use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 
 #[test]
@@ -66,4 +67,27 @@ fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
     json_of(&node, &["topic", "trim", "default", "79", "--yes"]);
     let stderr = text(&reader.wait_with_output().unwrap().stderr);
     assert!(stderr.contains("..79 were trimmed, and `--from 79` continues"), "{stderr}");
+}
+
+#[test]
+fn a_closed_stdin_is_no_empty_input() {
+    let node = Node::start_with(&[]);
+    for args in [&["produce"][..], &["produce", "--whole"]] {
+        let mut closed = seedlog(args);
+        // SAFETY: the child only closes a descriptor.
+        unsafe { closed.args(["--addr", &node.rpc]).pre_exec(|| (libc::close(libc::STDIN_FILENO), Ok(())).1) };
+        assert_eq!(closed.output().unwrap().status.code(), Some(1), "{args:?}");
+    }
+    assert_eq!(json_of(&node, &["topic", "describe", "default"])["records"], 0);
+}
+
+#[test]
+fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("reserve"), "mine").unwrap();
+    let node = Node::start(dir.path());
+    must(&["produce", "-m", "a", "--addr", &node.rpc], b"");
+    assert_eq!(std::fs::read(dir.path().join("reserve")).unwrap(), b"mine");
+    let refused = run(&["backup", "create", dir.path().to_str().unwrap(), "--addr", &node.rpc], b"");
+    assert!(text(&refused.stderr).contains("is the data directory of a node"), "{refused:?}");
 }

@@ -1,6 +1,6 @@
 //! [`ReservingDisk`]: a disk with space that no other program can take.
 //!
-//! The file `reserve` holds this space. If an operation finds the disk full, the file shrinks step by step until the
+//! The file `seedlog.reserve` holds this space. If an operation finds the disk full, the file shrinks step by step until the
 //! operation succeeds. So a node can start, vote and trim on a disk that is full to the last byte, or over its quota.
 //! The nodes of the simulation do not use this disk yet.
 
@@ -9,11 +9,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-const FILE: &str = "reserve";
+/// No other program has a file of this name, which the node would overwrite.
+const FILE: &str = "seedlog.reserve";
 /// The file grows and shrinks by this much. Another program may take what an operation leaves of a step.
 const STEP_BYTES: u64 = 256 << 10;
 
-/// A disk whose free space includes the file `reserve`. [`Disk::free_bytes`] creates the file and fills it up again.
+/// A disk whose free space includes the file `seedlog.reserve`. [`Disk::free_bytes`] creates the file and fills it up again.
 #[derive(Clone)]
 pub struct ReservingDisk {
     disk: Arc<dyn Disk>,
