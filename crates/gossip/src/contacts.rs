@@ -26,6 +26,16 @@ impl Contact {
     pub fn answered(&self) -> bool {
         self.error.is_none() && !self.found.is_empty() && self.found.values().all(Option::is_some)
     }
+
+    /// Notes the addresses of the name. If the node's socket `own` has IPv4, it cannot reach the IPv6 addresses of a
+    /// name with both kinds, so the node must not wait for their answers.
+    pub(crate) fn resolved(&mut self, mut found: Vec<SocketAddr>, own: SocketAddr) {
+        if own.is_ipv4() && found.iter().any(SocketAddr::is_ipv4) {
+            found.retain(SocketAddr::is_ipv4);
+        }
+        self.error = None;
+        self.found = found.into_iter().map(|addr| (addr, self.found.get(&addr).copied().flatten())).collect();
+    }
 }
 
 pub struct Contacts {
@@ -162,6 +172,18 @@ mod tests {
             contacts.ask(None, addr);
         }
         assert_eq!(contacts.asked.len(), ASKED_MAX);
+    }
+
+    #[test]
+    fn a_socket_with_ipv4_waits_only_for_the_ipv4_addresses_of_a_name() {
+        let [four, six]: [SocketAddr; 2] = ["127.0.0.1:1", "[::1]:1"].map(|addr| addr.parse().unwrap());
+        for (own, found, asked) in
+            [(four, &[four, six][..], &[four][..]), (four, &[six], &[six]), (six, &[four, six], &[four, six])]
+        {
+            let mut contact = Contact::default();
+            contact.resolved(found.to_vec(), own);
+            assert!(contact.found.keys().eq(asked), "{own}: {contact:?}");
+        }
     }
 
     #[tokio::test]

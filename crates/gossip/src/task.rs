@@ -236,11 +236,7 @@ impl Task {
         let contact = self.members.join.get_mut(&address).expect("only what is to be joined is resolved");
         let before = contact.clone();
         match found {
-            Ok(found) => {
-                contact.error = None;
-                contact.found =
-                    found.into_iter().map(|addr| (addr, contact.found.get(&addr).copied().flatten())).collect();
-            }
+            Ok(found) => contact.resolved(found, self.socket.local_addr()),
             // Keep the previous addresses, which may still be valid.
             Err(error) => contact.error = Some(error),
         }
