@@ -1,6 +1,7 @@
 //! The calls of [`Client`] for consumer groups, at a node that answers.
 
 use super::Cluster;
+use super::last_read::LastRead;
 use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
@@ -8,6 +9,11 @@ use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset};
 use std::time::Duration;
 
 impl Cluster {
+    /// [`LastRead::check`] at any node, for a member that joins again.
+    pub(crate) async fn check_last_read(self, last: LastRead) -> Result<(), Error> {
+        self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
+    }
+
     /// Joins `group`, whose members share the partitions of the topic: see [`Consumer`].
     ///
     /// # Errors

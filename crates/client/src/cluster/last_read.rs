@@ -3,7 +3,6 @@
 //! If a data directory goes back to an earlier copy, the cluster keeps its id and gives the same offsets, and even the
 //! same terms, to other records.
 
-use super::Cluster;
 use crate::client::{Client, Start};
 use crate::error::Error;
 use seedlog_api::fingerprint;
@@ -54,12 +53,5 @@ impl LastRead {
             },
         };
         if is_same { Ok(()) } else { Err(Error::OtherHistory { offset: self.offset }) }
-    }
-}
-
-impl Cluster {
-    /// [`LastRead::check`] at any node.
-    pub(crate) async fn check_last_read(self, last: LastRead) -> Result<(), Error> {
-        self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
     }
 }
