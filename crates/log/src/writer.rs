@@ -71,10 +71,19 @@ impl Writer {
     pub fn sync(&mut self) -> Result<(), WriteError> {
         self.guard(|writer| {
             writer.active.file.sync_data().map_err(io_at("sync", &writer.active.store_path))?;
+            writer.check_store_is_in_place()?;
             writer.dirty = false;
             writer.synced = writer.fold.last.map(|last| last.index);
             Ok(())
         })
+    }
+
+    /// Writes to a removed file succeed, but no start finds them again.
+    fn check_store_is_in_place(&self) -> Result<(), WriteError> {
+        let Segment { file, store_path, .. } = &*self.active;
+        let gone = || io::Error::new(io::ErrorKind::NotFound, "another program has removed or replaced the file");
+        let found = file.is_at(store_path).and_then(|is_there| is_there.then_some(()).ok_or_else(gone));
+        found.map_err(io_at("find", store_path))
     }
 
     /// Writes and syncs an empty batch. After this, damage in the batch before it can be told from a torn tail.

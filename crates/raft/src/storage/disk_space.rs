@@ -8,10 +8,8 @@
 //! enough for hours of elections. [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from
 //! taking the reserve.
 
-use seedlog_log::WriteError;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::Disk;
-use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -99,7 +97,9 @@ impl DiskSpace {
     /// Measures the free space. Blocking. If the file system does not report it, the space counts as unlimited, and a
     /// write may fail.
     pub fn measure(&self) -> u64 {
-        self.measured().unwrap_or(u64::MAX)
+        let free_bytes = self.disk.free_bytes(&self.dir).unwrap_or(u64::MAX);
+        *self.measured.lock().expect("no holder panics") = Some(Measurement { free_bytes, at: clock::now() });
+        free_bytes
     }
 
     /// Measures the free space again and again. If the file system hangs, new entries wait for their reservation and
@@ -123,26 +123,6 @@ impl DiskSpace {
     pub fn recent(&self) -> Option<u64> {
         let last = (*self.measured.lock().expect("no holder panics"))?;
         (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
-    }
-
-    /// Measures the free space after a write. Blocking.
-    ///
-    /// # Errors
-    /// If the directory of the log is gone. Then nobody finds the written files again.
-    pub fn measure_after_write(&self) -> Result<(), WriteError> {
-        match self.measured() {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(WriteError::Io { what: "find the directory", path: self.dir.clone(), error: Arc::new(error) })
-            }
-            Ok(_) | Err(_) => Ok(()),
-        }
-    }
-
-    fn measured(&self) -> io::Result<u64> {
-        let free = self.disk.free_bytes(&self.dir);
-        let free_bytes = *free.as_ref().unwrap_or(&u64::MAX);
-        *self.measured.lock().expect("no holder panics") = Some(Measurement { free_bytes, at: clock::now() });
-        free
     }
 
     /// Reserves space for records.

@@ -239,7 +239,8 @@ impl Writer {
             let synced = clock::now();
             syncing.measures.synced(synced - written);
             syncing.journal.note(last, [(Action::Write, began, written), (Action::Sync, written, synced)]);
-            disk_space.measure_after_write()
+            disk_space.measure();
+            Ok(())
         };
         let operation = self.shared.begin_disk_operation();
         let (log, result) = self.thread.run_in_turn(log, write, sync).await;

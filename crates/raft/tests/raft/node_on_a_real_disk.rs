@@ -108,15 +108,19 @@ async fn a_node_that_was_not_shut_down_has_lost_nothing_that_it_acked() {
 }
 
 #[tokio::test]
-async fn a_node_acknowledges_nothing_after_its_directory_was_removed() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
-    produce(&node, 0..5).await;
-    dir.close().unwrap();
-    node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
-    let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
-    assert!(reason.starts_with("cannot find the directory "), "{reason}");
-    node.shutdown().await;
+async fn a_node_acknowledges_nothing_after_its_files_were_removed_or_replaced() {
+    for change in ["rm -r \"$PWD\"", "rm *.store", "for store in *.store; do cp $store copy; mv copy $store; done"] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
+        produce(&node, 0..5).await;
+        assert!(
+            std::process::Command::new("sh").args(["-ec", change]).current_dir(dir.path()).status().unwrap().success()
+        );
+        node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
+        let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
+        assert!(reason.contains("another program has removed or replaced the file"), "{change}: {reason}");
+        node.shutdown().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

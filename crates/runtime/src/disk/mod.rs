@@ -107,6 +107,10 @@ pub trait File: Send + Sync + 'static {
         self.allocate(len)
     }
     fn len(&self) -> io::Result<u64>;
+    /// Whether `path` still leads to this file. Only the real disk has other programs that remove or replace files.
+    fn is_at(&self, _path: &Path) -> io::Result<bool> {
+        Ok(true)
+    }
 
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

@@ -8,7 +8,7 @@ use std::ffi::CString;
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -280,6 +280,15 @@ impl File for RealFile {
     fn len(&self) -> io::Result<u64> {
         let metadata = self.file.metadata().map_err(|error| named("length of", &self.path, error))?;
         Ok(metadata.len())
+    }
+
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        let id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+        let is_same = || Ok(id(self.file.metadata()?) == id(fs::metadata(path)?));
+        match is_same().map_err(|error| named("look for", path, error)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            is_same => is_same,
+        }
     }
 }
 

@@ -135,6 +135,10 @@ struct ReservingFile {
 }
 
 impl File for ReservingFile {
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        self.file.is_at(path)
+    }
+
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
         self.disk.with_space(|| self.file.write_at(buf, position))
     }
