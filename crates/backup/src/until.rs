@@ -5,8 +5,9 @@ use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_log::{Command, Outcome, PartitionId, TopicInfo};
+use seedlog_log::{Command, Outcome, PartitionId, TopicInfo, Topics};
 use std::fmt;
+use std::sync::Arc;
 
 /// Where the restored log ends. All topics are restored as they were at this moment. A batch is restored completely or
 /// not at all.
@@ -22,7 +23,7 @@ pub enum Until {
     },
     /// The log has only what happened before this time, in milliseconds since 1970.
     Time(u64),
-    /// The log ends just before the last deletion of a topic with this name.
+    /// The log ends just before the last deletion of a topic with this name. An error if the backup may lack it.
     Deletion(String),
 }
 
@@ -79,6 +80,8 @@ impl Until {
     async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
         // The topic of this name at the start of the chunk that was read last.
         let mut later = None;
+        // The topics at the start of that chunk.
+        let mut later_topics: Option<Arc<Topics>> = None;
         for (at, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
             let id = chunk.after.state.topics.find(name);
@@ -91,7 +94,13 @@ impl Until {
                     ))),
                 };
             }
+            if id.is_none() && later_topics.is_some_and(|later| hides_a_deletion(&chunk.after.state.topics, &later)) {
+                let why = "it lacks a topic that was created and deleted later, maybe with this name; --until-offset \
+                           restores an earlier topic";
+                return Err(self.not_covered(why.to_owned()));
+            }
             later = Some(chunk.before.state.topics.find(name));
+            later_topics = Some(chunk.before.state.topics.clone());
             let deletions = chunk.outcomes().filter(|(entry, outcome)| {
                 matches!(outcome, Outcome::Topic(topic) if topic.name == name)
                     && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
@@ -120,6 +129,11 @@ impl fmt::Display for Until {
             Until::Time(time_ms) => write!(f, "before the time {time_ms} ms"),
         }
     }
+}
+
+/// Whether partitions were created and deleted again in the gap between two chunks.
+fn hides_a_deletion(before: &Topics, after: &Topics) -> bool {
+    (before.next_id()..after.next_id()).any(|id| after.partition(id).is_none())
 }
 
 /// The last topic of this name in the chunk, as it was at the end of the chunk or at its deletion.

@@ -50,6 +50,14 @@ fn a_deletion_that_the_log_removed_between_two_backups_is_the_last_one_all_the_s
     assert_eq!(verify(&target)["topics"][2]["deleted_ms"], json!(null), "the backup has the deletion");
     must(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
     assert!(at(&start(&dir), "consume -t orders") == value.repeat(2));
+
+    // No backup has seen this topic, so the one before it is not the last.
+    must(&["produce", "-t", "orders", "--addr", &node.rpc], value.repeat(2).as_bytes());
+    at(&node, "topic delete orders --yes");
+    at(&node, "topic trim default 0");
+    backup(&target, &node.rpc);
+    let said = refused(&["backup", "restore", &target, &scratch.path("older"), "--until-deletion", "orders"]);
+    assert!(said.contains("it lacks a topic that was created and deleted later"), "{said}");
 }
 
 #[test]
