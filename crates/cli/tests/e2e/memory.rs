@@ -195,7 +195,7 @@ fn a_leader_adds_no_more_nodes_than_its_memory_allows() {
     let _others = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| {
         let mut agent = seedlog(&["agent", "--bind-addr=127.0.0.1:0", "--rpc-port=0", "--http-addr=none"]);
         agent.args(["--data-dir", &data(name), "--node-name", name, "--start-join-addrs", &gossip]);
-        Process::start(name, agent.args(["--memory=192MiB", "--reserve-bytes=1MiB"]))
+        Process::start(name, agent.arg("--memory=192MiB"))
     });
     let count = |role: &str| members(&leader.rpc).iter().filter(|member| member["role"] == role).count();
     within(SOON, || (["voter", "learner", "non-member"].map(count) == [6, 1, 1]).then_some(()));
