@@ -41,6 +41,9 @@ pub enum Unready {
     /// The follower has no space for the entries of its leader, so it falls behind.
     #[error("the disk is full, so this node cannot store the newest records")]
     DiskFull,
+    /// The follower can neither forward writes nor confirm reads.
+    #[error("this node hears the leader, but its own calls do not reach the leader")]
+    LeaderUnreachable,
     #[error("no leader")]
     NoLeader,
     /// The node has not applied all entries that were committed before this term.
@@ -161,6 +164,9 @@ impl Monitor {
             let voters = membership.voter_ids().count();
             return Some(Unready::NoMajority { voters, missing: missing.iter().map(name).collect() });
         }
+        if leader.as_ref().is_some_and(|last| self.node.peers().contact().is_unreachable(last.leader)) {
+            return Some(Unready::LeaderUnreachable);
+        }
         match (leads || leader.is_some(), applied) {
             (false, _) => Some(Unready::NoLeader),
             (true, Some(last)) if last.term == seen.current_term => None,
@@ -276,6 +282,7 @@ pub async fn run(node: Node) {
     select! {
         _ = node.stopped() => {}
         () = following => {}
+        never = crate::peer::ping::run(&node) => match never {},
     }
 }
 

@@ -50,6 +50,7 @@ fn unready(why: &Unready) -> Finding {
         Unready::NoMajority { .. } => {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
+        Unready::LeaderUnreachable => (Certainty::Certain, "check that this node reaches the leader's gRPC port"),
         Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
         Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
         Unready::NoLeader | Unready::CatchingUp => {

@@ -19,6 +19,8 @@ struct Inner {
     answers: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
     leader: Option<FromLeader>,
+    /// The leader that does not answer this node's pings, although its requests arrive.
+    unreachable: Option<Vote>,
     /// The followers whose last answer said that their disk is full.
     full: BTreeMap<u64, NoSpace>,
     hints: LeaderHints,
@@ -49,7 +51,8 @@ pub struct FromLeader {
 impl Contact {
     pub fn new() -> Contact {
         let (answers, hints) = (BTreeMap::new(), LeaderHints::default());
-        let inner = Inner { since: clock::now(), answers, leader: None, full: BTreeMap::new(), hints };
+        let inner =
+            Inner { since: clock::now(), answers, leader: None, unreachable: None, full: BTreeMap::new(), hints };
         Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -86,6 +89,14 @@ impl Contact {
     /// The last request of the newest leader, if it is not older than `longest`.
     pub fn leader(&self, longest: Duration) -> Option<FromLeader> {
         self.lock().leader.clone().filter(|last| last.at.elapsed() <= longest)
+    }
+
+    pub fn set_unreachable(&self, leader: Option<Vote>) {
+        self.lock().unreachable = leader;
+    }
+
+    pub fn is_unreachable(&self, leader: Vote) -> bool {
+        self.lock().unreachable == Some(leader)
     }
 
     /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node, so

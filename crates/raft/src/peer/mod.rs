@@ -24,6 +24,7 @@ mod entries;
 mod forward;
 mod history;
 mod network;
+pub mod ping;
 mod serve_forward;
 mod service;
 

@@ -162,6 +162,13 @@ impl Peers {
         Ok(as_encoded(with_timeout(self.patience, client.room(request)).await?.into_inner())?.bytes)
     }
 
+    /// # Errors
+    /// If the node does not answer in time, on the connection that carries the writes and reads of clients.
+    pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
+        let mut client = self.client(node_id, known)?;
+        with_timeout(self.patience, client.ping(v1::PingRequest { route: self.route(node_id) })).await.map(drop)
+    }
+
     /// Asks another node for entries that this node has lost.
     ///
     /// # Errors

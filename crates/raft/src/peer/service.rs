@@ -231,6 +231,11 @@ impl Raft for Service {
         answer(v1::RoomResponse { bytes: node.free_record_bytes().await })
     }
 
+    async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
+        self.check(received(request)?.route.as_ref())?;
+        answer(v1::PingResponse {})
+    }
+
     async fn forward(
         &self,
         request: Request<Streaming<v1::ForwardRequest>>,

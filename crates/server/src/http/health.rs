@@ -38,6 +38,7 @@ pub fn not_ready(service: &Service) -> Vec<&'static str> {
         Unready::NoMajority { .. } => "NO_MAJORITY",
         Unready::DiskStalled { .. } => "DISK_STALLED",
         Unready::DiskFull => "DISK_FULL",
+        Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
         Unready::NoLeader => "NO_LEADER",
         Unready::CatchingUp => "CATCHING_UP",
     });

@@ -166,6 +166,11 @@ impl Cluster {
         self.nodes[number].host.cut_off(&[SWITCH], Cut::Both);
     }
 
+    /// The node's calls do not reach the node `to`, whose own calls still work.
+    pub fn block_calls(&self, number: usize, to: usize) {
+        self.nodes[number].host.block_calls(&self.address(to));
+    }
+
     pub fn reconnect(&self, number: usize) {
         self.nodes[number].host.reconnect();
     }

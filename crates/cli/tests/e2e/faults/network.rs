@@ -90,6 +90,12 @@ impl Host {
         }
     }
 
+    /// Drops the packets of the TCP connections that this host opens to `to` (`ip:port`). Other connections work.
+    pub fn block_calls(&self, to: &str) {
+        let (ip, port) = to.split_once(':').unwrap();
+        self.must(&format!("iptables -w -A OUTPUT -p tcp -d {ip} --dport {port} -j DROP"));
+    }
+
     pub fn reconnect(&self) {
         self.must("iptables -w -F");
     }

@@ -1,8 +1,8 @@
 //! Cuts the leader off from its peers. In most of these tests clients still reach it, and it must not give them wrong
 //! answers.
 
-use super::cluster::Cluster;
-use super::network::Cut;
+use super::cluster::{Cluster, eventually};
+use super::network::{Cut, in_a_network};
 use super::trial::trial;
 use std::time::Instant;
 
@@ -45,4 +45,22 @@ fn writes_go_on_without_a_leader_that_hears_and_is_not_heard() {
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn writes_continue_when_the_leader_is_unplugged() {
     the_leader_is_cut_off(Cluster::unplug, "is unplugged");
+}
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_follower_that_cannot_call_its_leader_is_not_ready() {
+    in_a_network(|| {
+        let cluster = Cluster::form();
+        let leader = cluster.leader();
+        let [follower, _] = cluster.others(leader);
+        let not_ready = || {
+            let own = cluster.servers(follower)?.into_iter().find(|server| server.name == cluster.name(follower));
+            Some(own?.not_ready)
+        };
+        cluster.block_calls(follower, leader);
+        eventually("it says why", || not_ready().filter(|why| why.contains("its own calls do not reach the leader")));
+        cluster.reconnect(follower);
+        eventually("it is ready again", || not_ready().filter(String::is_empty));
+    });
 }

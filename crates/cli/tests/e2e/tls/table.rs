@@ -82,6 +82,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Change", b"", &[]),
     (PEER, "raft.v1.RaftService/Coordinate", b"", &[]),
     (PEER, "raft.v1.RaftService/Room", b"", &[]),
+    (PEER, "raft.v1.RaftService/Ping", b"", &[]),
     (PEER, "raft.v1.RaftService/Entries", b"", &[]),
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
 ];

@@ -1,0 +1,33 @@
+//! Notices that a follower's calls do not reach a leader whose own calls arrive, as behind a firewall. Such a follower
+//! replicates, but it can neither forward a write nor confirm a read.
+//!
+//! A gap: the leader keeps the leadership even if no follower reaches it. The simulation cannot cut only the
+//! connections that one side opens, so only real processes test the failure.
+
+use crate::node::Node;
+use seedlog_runtime::clock;
+use std::convert::Infallible;
+
+/// A busy leader may miss fewer pings in a row.
+const FAILURES_MAX: u32 = 3;
+
+/// Calls the leader every few seconds, and notes in the node's contact whether it is unreachable.
+pub async fn run(node: &Node) -> Infallible {
+    let (contact, patience) = (node.peers().contact(), node.config().patience());
+    let heard = || contact.leader(patience).map(|last| last.leader);
+    let mut failures = 0;
+    loop {
+        let leader = heard();
+        let has_failed = match leader.and_then(|it| node.known_addresses().remove_entry(&it.leader_id.voted_for)) {
+            Some((node_id, address)) => node.peers().ping(node_id, &address).await.is_err(),
+            None => false,
+        };
+        if !has_failed {
+            contact.set_unreachable(None);
+        }
+        clock::sleep(if has_failed { patience } else { 2 * patience }).await;
+        // A leader that has crashed is not heard any more.
+        failures = if has_failed && heard() == leader { failures + 1 } else { 0 };
+        contact.set_unreachable(leader.filter(|_| failures >= FAILURES_MAX));
+    }
+}
