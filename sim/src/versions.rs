@@ -121,7 +121,7 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse
             RoomRequest RoomResponse EntriesRequest EntriesResponse LostRequest LostResponse CoordinateRequest
-            CoordinateResponse;
+            CoordinateResponse PingRequest PingResponse;
     }
 }
 

@@ -8,6 +8,7 @@ use crate::error::NotReady;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
+use crate::peer::stuck::Stuck;
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
@@ -44,6 +45,9 @@ pub enum Unready {
     /// The follower can neither forward writes nor confirm reads.
     #[error("this node hears the leader, but its own calls do not reach the leader")]
     LeaderUnreachable,
+    /// The names of the members that take no entries. They include this node, or the other voters are no majority.
+    #[error("the leader's heartbeats reach {}, but its entries do not", stuck.join(", "))]
+    ReplicationStuck { stuck: Vec<String> },
     #[error("no leader")]
     NoLeader,
     /// The node has not applied all entries that were committed before this term.
@@ -155,14 +159,18 @@ impl Monitor {
             return Some(Unready::DiskFull);
         }
         let missing = self.missing(&seen, leader.as_ref());
+        let membership = seen.membership_config.membership();
+        let name = |node_id: &u64| match membership.get_node(node_id) {
+            Some(peer) if !peer.name.is_empty() => peer.name.clone(),
+            _ => format!("{node_id:016x}"),
+        };
         if !missing.is_empty() {
-            let membership = seen.membership_config.membership();
-            let name = |node_id: &u64| match membership.get_node(node_id) {
-                Some(peer) if !peer.name.is_empty() => peer.name.clone(),
-                _ => format!("{node_id:016x}"),
-            };
             let voters = membership.voter_ids().count();
             return Some(Unready::NoMajority { voters, missing: missing.iter().map(name).collect() });
+        }
+        let stuck = leader.as_ref().map_or_else(|| self.node.peers().contact().hints().stuck, |it| it.stuck.clone());
+        if stuck.contains(&seen.id) || !is_majority_without(&seen, &stuck) {
+            return Some(Unready::ReplicationStuck { stuck: stuck.iter().map(name).collect() });
         }
         if leader.as_ref().is_some_and(|last| self.node.peers().contact().is_unreachable(last.leader)) {
             return Some(Unready::LeaderUnreachable);
@@ -252,6 +260,16 @@ impl Monitor {
         others.filter(|voter| contact.is_silent(*voter, longest)).collect()
     }
 
+    /// The followers that lack entries, with their last indexes, unless silence or a full disk explains that.
+    fn lagging(&self, seen: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = (u64, Option<u64>)> {
+        let full = self.node.peers().contact().full();
+        let matched = seen.replication.iter().flatten().map(|(node_id, last)| (*node_id, last.map(|it| it.index)));
+        matched.filter(move |(node_id, matched)| {
+            let is_explained = *node_id == seen.id || !self.is_reachable(*node_id) || full.contains_key(node_id);
+            *matched < seen.last_log_index && !is_explained
+        })
+    }
+
     /// The entry with the newest committed membership, if `node_id` does not belong to this membership.
     pub(crate) fn membership_without(&self, node_id: u64) -> Option<LogId> {
         let seen = self.node.server_metrics().borrow_watched();
@@ -270,8 +288,9 @@ fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) 
 /// Keeps up to date what [`Monitor::why_not_ready`] needs. Runs until the node stops.
 pub async fn run(node: Node) {
     let following = async {
+        let mut stuck = Stuck::default();
         loop {
-            let has_asked = update(&node).await;
+            let has_asked = update(&node, &mut stuck).await;
             let is_out = node.monitor().why_not_ready().is_some_and(|why| why.is_lasting())
                 && !node.known_addresses().is_empty();
             node.group.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
@@ -287,7 +306,7 @@ pub async fn run(node: Node) {
 }
 
 /// Returns whether the node has asked the other nodes, because it hears no leader.
-async fn update(node: &Node) -> bool {
+async fn update(node: &Node, stuck: &mut Stuck) -> bool {
     let (contact, own) = (node.peers().contact(), &node.group);
     if node.membership().is_committed_member() {
         own.was_member.store(true, Ordering::Relaxed);
@@ -297,9 +316,11 @@ async fn update(node: &Node) -> bool {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
+        let stuck = stuck.update(node.monitor().lagging(&seen));
         contact.set_hints(match leads {
             true => LeaderHints {
                 missing: node.monitor().missing_voters(&seen),
+                stuck,
                 majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
                 use_reserve,
             },

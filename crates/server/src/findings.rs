@@ -51,6 +51,9 @@ fn unready(why: &Unready) -> Finding {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
         Unready::LeaderUnreachable => (Certainty::Certain, "check that this node reaches the leader's gRPC port"),
+        Unready::ReplicationStuck { .. } => {
+            (Certainty::Certain, "check the disks of these nodes, and that large packets pass between the nodes (MTU)")
+        }
         Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
         Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
         Unready::NoLeader | Unready::CatchingUp => {

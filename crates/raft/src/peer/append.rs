@@ -78,6 +78,7 @@ fn accept(
             let request = match request {
                 Ok(mut request) => {
                     let missing = std::mem::take(&mut request.missing);
+                    let stuck = std::mem::take(&mut request.stuck).into_iter().collect();
                     let known = Some(request.clock_ms).filter(|clock_ms| *clock_ms > 0);
                     let ahead_ms = known.and_then(|clock_ms| clock::wall_ms().checked_signed_diff(clock_ms));
                     let leader = request.leader.map_or(0, |leader| leader.node_id);
@@ -93,7 +94,8 @@ fn accept(
                             Err(Status::failed_precondition(reason))
                         }
                     });
-                    request.inspect(|request| node.peers().contact().note_leader(request.vote, missing, ahead_ms))
+                    request
+                        .inspect(|request| node.peers().contact().note_leader(request.vote, missing, stuck, ahead_ms))
                 }
                 Err(status) => Err(status),
             };

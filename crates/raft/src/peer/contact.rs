@@ -3,7 +3,7 @@
 use crate::types::Vote;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ struct Inner {
 pub struct LeaderHints {
     /// The voters that do not answer, if the others are no majority.
     pub missing: Vec<u64>,
+    /// The members that answer, but take no entries.
+    pub stuck: BTreeSet<u64>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
     pub majority_ahead_ms: Option<i64>,
     /// This node refuses records because of the disks of its followers.
@@ -44,6 +46,8 @@ pub struct FromLeader {
     pub at: Instant,
     /// The voters that do not answer the leader, if the others are no majority.
     pub missing: Vec<u64>,
+    /// The members that answer the leader, but take no entries.
+    pub stuck: BTreeSet<u64>,
     /// How far this node's clock is ahead of the clocks of a majority of the voters, if the leader knows them.
     pub ahead_ms: Option<i64>,
 }
@@ -78,11 +82,11 @@ impl Contact {
     }
 
     /// Notes a request of `leader`. A request of an earlier leader counts for nothing.
-    pub fn note_leader(&self, leader: Vote, missing: Vec<u64>, ahead_ms: Option<i64>) {
+    pub fn note_leader(&self, leader: Vote, missing: Vec<u64>, stuck: BTreeSet<u64>, ahead_ms: Option<i64>) {
         let mut inner = self.lock();
         let term = |vote: &Vote| vote.leader_id.term;
         if inner.leader.as_ref().is_none_or(|before| term(&before.leader) <= term(&leader)) {
-            inner.leader = Some(FromLeader { leader, at: clock::now(), missing, ahead_ms });
+            inner.leader = Some(FromLeader { leader, at: clock::now(), missing, stuck, ahead_ms });
         }
     }
 
@@ -136,7 +140,7 @@ mod tests {
         clock::sleep(LONGER).await;
         contact.note_answer(3);
         assert!(contact.is_silent(2, LONGEST) && !contact.is_silent(3, LONGEST));
-        contact.note_leader(Vote::new_committed(4, 3), vec![], None);
+        contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
         assert!(!contact.is_silent(2, LONGEST));
     }
 
@@ -145,10 +149,10 @@ mod tests {
         let contact = Contact::new();
         let heard = |contact: &Contact| contact.leader(LONGEST).map(|last| (last.leader.leader_id.term, last.missing));
         assert_eq!(heard(&contact), None);
-        contact.note_leader(Vote::new_committed(4, 3), vec![], None);
-        contact.note_leader(Vote::new_committed(3, 2), vec![1], None);
+        contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
+        contact.note_leader(Vote::new_committed(3, 2), vec![1], BTreeSet::new(), None);
         assert_eq!(heard(&contact), Some((4, vec![])));
-        contact.note_leader(Vote::new_committed(4, 3), vec![1], None);
+        contact.note_leader(Vote::new_committed(4, 3), vec![1], BTreeSet::new(), None);
         assert_eq!(heard(&contact), Some((4, vec![1])));
         clock::sleep(LONGER).await;
         assert_eq!(heard(&contact), None);

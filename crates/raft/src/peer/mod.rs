@@ -27,6 +27,7 @@ mod network;
 pub mod ping;
 mod serve_forward;
 mod service;
+pub mod stuck;
 
 pub use entries::{EntryQuery, take_entries};
 pub use forward::{Applied, Forwarder};

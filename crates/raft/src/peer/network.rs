@@ -166,7 +166,11 @@ impl Peers {
     /// If the node does not answer in time, on the connection that carries the writes and reads of clients.
     pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
         let mut client = self.client(node_id, known)?;
-        with_timeout(self.patience, client.ping(v1::PingRequest { route: self.route(node_id) })).await.map(drop)
+        match with_timeout(self.patience, client.ping(v1::PingRequest { route: self.route(node_id) })).await {
+            // A node of an older version has answered, too.
+            Err(status) if status.code() != Code::Unimplemented => Err(status),
+            _ => Ok(()),
+        }
     }
 
     /// Asks another node for entries that this node has lost.
@@ -377,9 +381,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
             });
             let (counted, contact) = (in_flight.clone(), self.peers.contact.clone());
             let requests = stream::iter([first]).chain(rest).map(move |request| {
-                let LeaderHints { missing, majority_ahead_ms, use_reserve } = contact.hints();
+                let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
                 let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
-                let request = v1::AppendRequest { missing, clock_ms, use_reserve, ..request };
+                let stuck = stuck.into_iter().collect();
+                let request = v1::AppendRequest { missing, stuck, clock_ms, use_reserve, ..request };
                 counted.sent(request.encoded_len());
                 request
             });

@@ -39,6 +39,7 @@ pub fn not_ready(service: &Service) -> Vec<&'static str> {
         Unready::DiskStalled { .. } => "DISK_STALLED",
         Unready::DiskFull => "DISK_FULL",
         Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
+        Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
         Unready::NoLeader => "NO_LEADER",
         Unready::CatchingUp => "CATCHING_UP",
     });

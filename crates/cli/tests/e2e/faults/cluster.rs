@@ -171,6 +171,10 @@ impl Cluster {
         self.nodes[number].host.block_calls(&self.address(to));
     }
 
+    pub fn drop_large_packets(&self, number: usize) {
+        self.nodes[number].host.drop_large_packets();
+    }
+
     pub fn reconnect(&self, number: usize) {
         self.nodes[number].host.reconnect();
     }

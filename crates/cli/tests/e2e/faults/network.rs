@@ -96,6 +96,11 @@ impl Host {
         self.must(&format!("iptables -w -A OUTPUT -p tcp -d {ip} --dport {port} -j DROP"));
     }
 
+    /// Drops the TCP packets of more than 1,000 bytes that arrive, as a link with a wrong MTU does.
+    pub fn drop_large_packets(&self) {
+        self.must("iptables -w -A INPUT -p tcp -m length --length 1001:65535 -j DROP");
+    }
+
     pub fn reconnect(&self) {
         self.must("iptables -w -F");
     }

@@ -4,6 +4,7 @@
 use super::cluster::{Cluster, eventually};
 use super::network::{Cut, in_a_network};
 use super::trial::trial;
+use crate::node::must;
 use std::time::Instant;
 
 fn the_leader_is_cut_off(cut: impl FnOnce(&Cluster, usize) + Send, how: &str) {
@@ -47,9 +48,8 @@ fn writes_continue_when_the_leader_is_unplugged() {
     the_leader_is_cut_off(Cluster::unplug, "is unplugged");
 }
 
-#[test]
-#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
-fn a_follower_that_cannot_call_its_leader_is_not_ready() {
+/// `cut` gets a follower and the leader. The follower must say `why` it is not ready, until its network works again.
+fn a_follower_is_not_ready(cut: impl FnOnce(&Cluster, usize, usize) + Send, why: &str) {
     in_a_network(|| {
         let cluster = Cluster::form();
         let leader = cluster.leader();
@@ -58,9 +58,25 @@ fn a_follower_that_cannot_call_its_leader_is_not_ready() {
             let own = cluster.servers(follower)?.into_iter().find(|server| server.name == cluster.name(follower));
             Some(own?.not_ready)
         };
-        cluster.block_calls(follower, leader);
-        eventually("it says why", || not_ready().filter(|why| why.contains("its own calls do not reach the leader")));
+        cut(&cluster, follower, leader);
+        eventually("it says why", || not_ready().filter(|said| said.contains(why)));
         cluster.reconnect(follower);
         eventually("it is ready again", || not_ready().filter(String::is_empty));
     });
+}
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_follower_that_cannot_call_its_leader_is_not_ready() {
+    a_follower_is_not_ready(Cluster::block_calls, "its own calls do not reach the leader");
+}
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_follower_that_gets_only_heartbeats_is_not_ready() {
+    let cut = |cluster: &Cluster, follower, leader| {
+        cluster.drop_large_packets(follower);
+        must(&["produce", "--addr", &cluster.address(leader)], &[b'x'; 5000]);
+    };
+    a_follower_is_not_ready(cut, "but its entries do not");
 }

@@ -1,0 +1,38 @@
+//! [`Stuck`]: the leader notices followers that answer its heartbeats but take no entries. For example, a network
+//! with a wrong MTU drops only large packets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// With the default heartbeat, 15 s: longer than the largest entry may take on the slowest link.
+const HEARTBEATS_MAX: u32 = 100;
+
+/// For each follower that lags: the last index that it has, and for how many heartbeats it has had no later one.
+#[derive(Default)]
+pub struct Stuck(BTreeMap<u64, (Option<u64>, u32)>);
+
+impl Stuck {
+    /// Call this once for each heartbeat, with the followers that lag and their last indexes. Returns the stuck ones.
+    pub fn update(&mut self, lagging: impl Iterator<Item = (u64, Option<u64>)>) -> BTreeSet<u64> {
+        let count = |(node_id, matched)| {
+            let unmoved = self.0.get(&node_id).filter(|(before, _)| *before == matched);
+            (node_id, (matched, unmoved.map_or(0, |(_, count)| count.saturating_add(1))))
+        };
+        self.0 = lagging.map(count).collect();
+        self.0.iter().filter(|(_, (_, count))| *count >= HEARTBEATS_MAX).map(|(node_id, _)| *node_id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_that_lags_is_stuck_only_while_it_makes_no_progress() {
+        let mut stuck = Stuck::default();
+        for heartbeat in 0..=HEARTBEATS_MAX {
+            let found = stuck.update([(2, Some(7)), (3, Some(heartbeat.into()))].into_iter());
+            assert_eq!(Vec::from_iter(found), if heartbeat < HEARTBEATS_MAX { vec![] } else { vec![2] });
+        }
+        assert!(stuck.update([(2, Some(8))].into_iter()).is_empty());
+    }
+}
