@@ -19,10 +19,10 @@ fn a_connection_with_an_unfinished_request_is_closed_after_30_s() {
             "HTTP/1.1 408 Request Timeout",
         ),
     ];
-    // A gRPC connection begins with 24 bytes of the client, and the node sends its settings at once.
-    let grpc: [&[u8]; 2] = [b"", b"PRI * HTTP/2.0"];
+    // The first bytes tell gRPC from Kafka's protocol. gRPC begins with 24 bytes, and the node sends its settings at once.
+    let grpc: [(&[u8], &str); 2] = [(b"", ""), (b"PRI * HTTP/2.0", "\0\0")];
     let cases = cases.map(|(sent, wanted)| (&node.http, sent, wanted)).into_iter();
-    let cases = cases.chain(grpc.map(|sent| (&node.rpc, sent, "\0\0")));
+    let cases = cases.chain(grpc.map(|(sent, wanted)| (&node.rpc, sent, wanted)));
     std::thread::scope(|scope| {
         for (address, sent, wanted) in cases {
             scope.spawn(move || {

@@ -113,9 +113,8 @@ async fn a_node_acknowledges_nothing_after_its_files_were_removed_or_replaced() 
         let dir = tempfile::tempdir().unwrap();
         let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
         produce(&node, 0..5).await;
-        assert!(
-            std::process::Command::new("sh").args(["-ec", change]).current_dir(dir.path()).status().unwrap().success()
-        );
+        let mut shell = std::process::Command::new("sh");
+        assert!(shell.args(["-ec", change]).current_dir(dir.path().join("groups/0")).status().unwrap().success());
         node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
         let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
         assert!(reason.contains("another program has removed or replaced the file"), "{change}: {reason}");
