@@ -131,7 +131,10 @@ impl Accounts {
 
     /// `charged` bytes have just been added.
     fn limit_bytes(&self, charged: usize) {
-        let max = self.bytes_max.saturating_sub(2 * self.excess.after_charge(charged)).max(self.bytes_max / 4);
+        let excess = self.excess.after_charge(charged);
+        // A few idle connections may hold much memory that no charge shows. Only closing them frees it.
+        let least = self.bytes_max / if self.excess.is_critical() { 32 } else { 4 };
+        let max = self.bytes_max.saturating_sub(2 * excess).max(least);
         if self.bytes() > max {
             let evicted = self.evict(&mut lock(&self.open), max, State::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);

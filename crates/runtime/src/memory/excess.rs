@@ -35,20 +35,30 @@ impl Excess {
         }
         self.bytes.load(Relaxed)
     }
+
+    /// Whether the process is about to exceed its budget.
+    pub fn is_critical(&self) -> bool {
+        self.budget.is_some_and(|budget| self.bytes.load(Relaxed) > critical_bytes(budget.bytes()))
+    }
+}
+
+/// The excess at thirteen sixteenths of the budget.
+fn critical_bytes(budget: usize) -> usize {
+    budget / 16 * 3
 }
 
 /// The memory beyond five eighths of the budget. The rest is for the pages of the program, the buffers of sockets, and
 /// what the threads take before the next measurement.
 fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_free_pages: impl Fn()) -> usize {
-    let mut now = bytes();
-    // This takes milliseconds, so it needs a growth since the last time.
-    if now > (budget / 3).max(*least + budget / 32) {
+    let (mut now, allowed) = (bytes(), budget / 8 * 5);
+    // This takes milliseconds, so it needs a growth since the last time. But free pages must never look critical.
+    if now > (budget / 3).max(*least + budget / 32).min(allowed + critical_bytes(budget)) {
         return_free_pages();
         now = bytes();
         *least = now;
     }
     *least = now.min(*least);
-    now.saturating_sub(budget / 8 * 5)
+    now.saturating_sub(allowed)
 }
 
 #[cfg(all(target_os = "linux", target_env = "gnu", not(madsim)))]
@@ -84,7 +94,15 @@ mod tests {
     fn free_pages_are_returned_after_a_growth_and_only_used_memory_is_an_excess() {
         let mut least = 0;
         // Used and free memory, of a budget of 256; the excess, and the free memory afterwards.
-        for (used, free, wanted) in [(40, 40, (0, 40)), (60, 150, (0, 0)), (200, 0, (40, 0)), (190, 12, (42, 12))] {
+        for (used, free, wanted) in [
+            (40, 40, (0, 40)),
+            (60, 150, (0, 0)),
+            (200, 0, (40, 0)),
+            (190, 12, (42, 12)),
+            (205, 0, (45, 0)),
+            (210, 0, (50, 0)),
+            (90, 120, (0, 0)),
+        ] {
             let free = Cell::new(free);
             assert_eq!((measure(256, &mut least, || used + free.get(), || free.set(0)), free.get()), wanted);
         }

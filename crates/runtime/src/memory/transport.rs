@@ -13,6 +13,8 @@ const CALL_BYTES: usize = 24 << 10;
 const HEAD_BYTES: usize = 2 << 10;
 /// The bytes that the HTTP/2 library needs for each frame in its queues.
 pub(super) const FRAME_BYTES: usize = 512;
+/// The library never shrinks its queue of received frames, so this part of each frame stays with the connection.
+const KEPT_FRAME_BYTES: usize = 320;
 /// The stream and the task of a call that has not begun, without its headers.
 const WAITING_CALL_BYTES: usize = 6 << 10;
 /// One byte of a frame can become a header. The library limits the headers of a call.
@@ -46,6 +48,9 @@ struct Queued {
     /// Bytes from the socket that no call has read. Some are no part of a request, so the number returns to 0 whenever
     /// all calls have read everything.
     unread_bytes: usize,
+    /// The frames among these bytes, and the most that there have ever been.
+    unread_frames: usize,
+    unread_frames_most: usize,
     /// How many calls may have unread bytes.
     calls_behind: usize,
     /// The calls since the socket last took all bytes. The library keeps the heads of their answers.
@@ -66,7 +71,10 @@ impl Transport {
         self.change(|queued| {
             queued.unread_bytes += bytes.len();
             queued.frames.scan(bytes, |kind, length| match kind {
-                DATA => queued.unread_bytes += FRAME_BYTES,
+                DATA => {
+                    queued.unread_bytes += FRAME_BYTES;
+                    queued.unread_frames += 1;
+                }
                 HEADERS | CONTINUATION => {
                     let bytes = WAITING_CALL_BYTES + (length * HEADER_BYTES).min(HEADERS_BYTES_MAX);
                     queued.waiting_calls.push_back((clock::now(), bytes));
@@ -90,7 +98,7 @@ impl Transport {
         self.change(|queued| {
             queued.unsent_heads = 0;
             if queued.calls_behind == 0 {
-                queued.unread_bytes = 0;
+                (queued.unread_bytes, queued.unread_frames) = (0, 0);
             }
         });
     }
@@ -100,6 +108,7 @@ impl Transport {
         self.change(|queued| {
             queued.calls_behind = queued.calls_behind + usize::from(is_behind) - usize::from(was_behind);
             queued.unread_bytes = queued.unread_bytes.saturating_sub(frame.map_or(0, |bytes| FRAME_BYTES + bytes));
+            queued.unread_frames = queued.unread_frames.saturating_sub(frame.is_some().into());
         });
     }
 
@@ -109,7 +118,9 @@ impl Transport {
         while let Some((_, bytes)) = queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_MAX) {
             queued.waiting_bytes -= bytes;
         }
-        let bytes = queued.unread_bytes + queued.waiting_bytes + queued.unsent_heads * HEAD_BYTES;
+        queued.unread_frames_most = queued.unread_frames_most.max(queued.unread_frames);
+        let received_bytes = queued.unread_bytes.max(queued.unread_frames_most * KEPT_FRAME_BYTES);
+        let bytes = received_bytes + queued.waiting_bytes + queued.unsent_heads * HEAD_BYTES;
         queued.charge.set(bytes / STEP_BYTES * STEP_BYTES);
     }
 }
@@ -161,6 +172,19 @@ mod tests {
             let mut found = Vec::new();
             bytes.chunks(step).for_each(|part| frames.scan(part, |kind, length| found.push((kind, length))));
             assert_eq!(found, [(DATA, 1), (HEADERS, 1), (DATA, 1)]);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_longest_queue_of_frames_counts_until_the_connection_ends() {
+        let accounts = &*Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 30)));
+        let transport = Transport::new(&accounts.open());
+        transport.received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        for _ in 0..3 {
+            transport.received(&[0, 0, 1, DATA, 0, 0, 0, 0, 1, 0].repeat(1024));
+            (0..1024).for_each(|_| transport.read(Some(1), false, false));
+            transport.flushed();
+            assert_eq!(accounts.bytes(), 1024 * KEPT_FRAME_BYTES);
         }
     }
 
