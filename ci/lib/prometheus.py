@@ -29,7 +29,10 @@ SOON_SECONDS = 60
 NAMES = ["node-1", "node-2", "node-3"]
 DISK_BYTES, RESERVE_BYTES = 160 << 20, 64 << 20
 # With these times, the alerts fire within seconds.
-SHORTER = [(r"for: \d+[mh]", "for: 4s"), (r"\[1h\]", "[60s]"), (r"\[\d+[mh]\]", "[5s]"), (r"24 \* 3600", "30")]
+SHORTER = [
+    (r"for: \d+[mh]", "for: 4s"), (r"\[1h\]", "[60s]"), (r"\[\d+[mh]\]", "[5s]"), (r"offset \d+m", "offset 5s"),
+    (r"24 \* 3600", "30"),
+]  # fmt: skip
 
 
 def fail(what: str) -> None:
@@ -164,7 +167,7 @@ class Test:
         self.all_ready()
         # With 1 MiB for each index, the log then takes a fifth of the disk.
         self.command("topic", "set", "default", "--max-bytes", "2MiB", "--yes", "--addr", self.addr())
-        for load in (self.produce, self.consume):
+        for load in (self.produce, self.consume, lambda: self.consume("--group", "readers")):
             threading.Thread(target=load, daemon=True).start()
         self.prometheus = Prometheus(scratch, self.nodes, port + 9)
         cleanup.callback(self.prometheus.end)
@@ -191,8 +194,8 @@ class Test:
                     os.write(process.stdin.fileno(), b"x" * 200 + b"\n")
             process.kill()
 
-    def consume(self) -> None:
-        while process := self.client("consume", "--follow", "--from", "latest"):
+    def consume(self, *more: str) -> None:
+        while process := self.client("consume", "--follow", "--from", "latest", *more):
             while process.poll() is None and not self.over.wait(0.2):
                 pass
             process.kill()
@@ -250,8 +253,8 @@ class Test:
             if anchor != rule["name"].lower() or rule["name"] not in headings:
                 fail(f"{rule['name']} has no heading in the runbook, or another link")
 
-    def alerts(self, **expected: Node | None) -> None:
-        """Waits until the alerts fire for these nodes. Their summaries must name the node."""
+    def alerts(self, **expected: Node | str) -> None:
+        """Waits until the alerts fire for these nodes or names. Their summaries must name them."""
         for name, node in expected.items():
             until(f"{name} fires", functools.partial(self.fires, f"Seedlog{name}", node))
             report(f"{name} fires")
@@ -261,6 +264,8 @@ class Test:
         servers = json.loads(self.command("cluster", "nodes", "--output", "json", "--addr", self.addr()))
         leads = next(server["rpc_addr"] for server in servers if server["is_leader"])
         leader, second, third = sorted(self.nodes, key=lambda node: node.rpc != leads)
+        self.command("group", "seek", "idle", "--to", "end", "--topic", "default", "--addr", self.addr())
+        self.alerts(GroupLagGrows="idle")
         self.one_node_has_problems(second, third)
         self.a_disk_loses_entries(third)
         self.a_disk_fills_up(leader, third)
@@ -306,7 +311,7 @@ class Test:
     def most_nodes_fail(self, leader: Node, second: Node, third: Node) -> None:
         (second.faults / "stall").touch()
         third.kill()
-        self.alerts(Unavailable=None, NodeNotReady=leader, DiskStalled=second)
+        self.alerts(Unavailable="seedlog", NodeNotReady=leader, DiskStalled=second)
         second.kill()
         (second.faults / "stall").unlink()
 
@@ -321,8 +326,8 @@ class Test:
         second.start()
         self.alerts(TailLost=second)
 
-    def fires(self, name: str, node: Node | None) -> bool:
-        names = {node.http, node.name} if node else {"seedlog"}
+    def fires(self, name: str, node: Node | str) -> bool:
+        names = {node} if isinstance(node, str) else {node.http, node.name}
         for alert in self.prometheus.ask("alerts")["alerts"]:
             is_named = names & set(re.split(r"[\s,]", alert["annotations"]["summary"]))
             if alert["labels"]["alertname"] == name and alert["state"] == "firing" and is_named:
