@@ -123,6 +123,8 @@ async fn write(records: &[Record], shape: &Shape, buffer: &mut Vec<u8>) -> Resul
 /// A group cannot get deleted records back, so the command warns and goes on.
 fn skipped(TailError { partition, error }: TailError, args: &Consume) -> Result<Vec<Record>, Failure> {
     match error {
+        // The consumer has ended, and each further poll returns the same error.
+        error if partition.is_none() => return Err(Failure::call(&args.cluster.servers.shown(), error)),
         Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) if asked < first => {
             tracing::warn!(partition, "the log has deleted the offsets {asked}..{first} before the group read them");
         }

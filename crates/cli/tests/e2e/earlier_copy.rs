@@ -64,3 +64,28 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     must(&["topic", "trim", "default", "1", "--yes", "--addr", &rpc], b"");
     assert_eq!(next().await, ["new"; 2].map(|value| Ok(value.to_owned())));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_does_not_commit_its_place_in_another_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
+    let port = free_ports().0.to_string();
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let node = start(&data);
+    let options = ConsumerOptions { commit_every: 10 * SOON, session_timeout: SOON, ..ConsumerOptions::default() };
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let mut member = cluster.consumer("g", options).await.unwrap();
+    while member.partitions().is_empty() {
+        member.poll(1).await.unwrap();
+    }
+    // The node is idle, and the copy knows the member.
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    must(&["produce", "--addr", &node.rpc], b"old\n");
+    while member.poll(1).await.unwrap().is_empty() {}
+    node.kill();
+
+    let node = start(&copy);
+    must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
+    assert_eq!(member.close().await, Err(Error::OtherHistory { offset: 0 }));
+    assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
+}

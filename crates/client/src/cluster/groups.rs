@@ -14,6 +14,16 @@ impl Cluster {
         self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
     }
 
+    /// As [`Cluster::commit_offsets`], if the partition still has the record `last`. Each try checks again.
+    pub(crate) async fn commit_after(self, last: LastRead, request: CommitOffsetsRequest) -> Result<(), Error> {
+        let request = &request;
+        let commit = |client: Client| async move {
+            last.check(&client).await?;
+            client.commit_offsets(request.clone()).await
+        };
+        self.write(commit, true).await
+    }
+
     /// Joins `group`, whose members share the partitions of the topic: see [`Consumer`].
     ///
     /// # Errors

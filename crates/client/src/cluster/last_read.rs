@@ -19,11 +19,14 @@ pub(crate) struct LastRead {
     pub offset: u64,
     pub term: u64,
     pub fingerprint: u32,
+    /// Tells which of two records of different partitions is newer.
+    pub append_time_ms: i64,
 }
 
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
-        LastRead { offset: record.offset, term: record.term, fingerprint: fingerprint(record) }
+        let Record { offset, term, append_time_ms, .. } = *record;
+        LastRead { offset, term, fingerprint: fingerprint(record), append_time_ms }
     }
 
     /// `None` if the batch does not decode, which its reader reports.
@@ -44,7 +47,7 @@ impl LastRead {
     /// [`Error::OtherHistory`] if the node has another record there, or if the partition ends earlier.
     pub async fn check(self, client: &Client) -> Result<(), Error> {
         let is_same = match client.consume(self.offset).await {
-            Ok(record) => LastRead::of(&record) == self,
+            Ok(record) => (record.term, fingerprint(&record)) == (self.term, self.fingerprint),
             Err(error) => match error.out_of_range().ok_or(error)? {
                 kept if kept.contains(&self.offset) => {
                     return Err(Error::BadAnswer { what: "no record at a valid offset" });

@@ -8,7 +8,6 @@ use super::progress::{Position, Shared, is_stale};
 use super::session::{Session, Setback};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
-use futures_util::future::try_join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::GroupPartition;
 use seedlog_runtime::{clock, select};
@@ -22,8 +21,6 @@ use tokio::sync::{mpsc, oneshot};
 const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How often the group's leader asks for the partitions of the topics.
 const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
-/// How many partitions the member checks at a time for another history.
-const CHECKS_MAX: usize = 16;
 /// The pause after all tries of a call have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -191,7 +188,10 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     }
     let (mut starts, mut positions) = (Vec::new(), Vec::new());
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
-    check_history(shared).await?;
+    let newest = shared.progress.borrow().newest;
+    if let Some((partition, last)) = newest {
+        shared.cluster.partition(partition).check_last_read(last).await?;
+    }
     let starts_at_end = start == Start::Latest && partitions.iter().all(|found| found.offset.is_none());
     let (own, others): (Vec<_>, Vec<_>) =
         partitions.into_iter().partition(|it| added.binary_search(&it.partition).is_ok());
@@ -216,15 +216,4 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     shared.progress.send_modify(|progress| progress.partitions.extend(positions));
     let ends = others.iter().filter(|_| starts_at_end).map(|it| (it.partition, it.next_offset));
     shared.commit_with(ends.collect()).await.1.map(|()| starts)
-}
-
-/// Checks that the partitions still have the records that the member read before it joined again. In another history,
-/// the group's offsets would skip or repeat records.
-async fn check_history(shared: &Shared) -> Result<(), Error> {
-    let last_reads = Vec::from_iter(shared.progress.borrow().last_reads.clone());
-    for some in last_reads.chunks(CHECKS_MAX) {
-        try_join_all(some.iter().map(|&(number, last)| shared.cluster.partition(number).check_last_read(last))).await?;
-    }
-    shared.progress.send_modify(|progress| progress.last_reads.clear());
-    Ok(())
 }

@@ -9,7 +9,7 @@ mod session;
 
 pub use options::{ConsumerOptions, Strategy};
 
-use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
+use crate::cluster::{Cluster, Coordinator, LastRead, TailError, TopicTail};
 use crate::error::Error;
 use member::Change;
 use progress::Shared;
@@ -133,7 +133,9 @@ impl Consumer {
             }
             let mut records = vec![first];
             self.tail.add_received(&mut records, records_max);
-            self.delivered = records.last().map(|last| (last.partition, last.offset + 1));
+            let last = records.last().expect("there is a first one");
+            self.delivered = Some((last.partition, last.offset + 1));
+            self.shared.note_seen(last.partition, LastRead::of(last));
             return Ok(records);
         }
     }
@@ -216,8 +218,7 @@ impl Consumer {
             }
             Change::Revoke(partitions, done) => {
                 for partition in partitions {
-                    let last = self.tail.forget(partition).map(|last| (partition, last));
-                    self.shared.progress.send_modify(|progress| progress.last_reads.extend(last));
+                    self.tail.forget(partition).into_iter().for_each(|last| self.shared.note_seen(partition, last));
                     self.ends.remove(&partition);
                 }
                 self.is_assigned = false;

@@ -28,8 +28,9 @@ pub struct Progress {
     pub partitions: BTreeMap<u32, Position>,
     /// The member waits for the next generation.
     pub is_joining: bool,
-    /// The last records of the partitions that the member has given up since it last took some.
-    pub last_reads: BTreeMap<u32, LastRead>,
+    /// The newest record that the member has seen, and its partition. In a history without this record, the member's
+    /// offsets would skip other records, so it neither commits nor takes partitions there.
+    pub newest: Option<(u32, LastRead)>,
 }
 
 /// Each offset is that of the next record.
@@ -39,6 +40,15 @@ pub struct Position {
 }
 
 impl Shared {
+    pub fn note_seen(&self, partition: u32, seen: LastRead) {
+        self.progress.send_if_modified(|progress| {
+            if progress.newest.is_none_or(|(_, newest)| newest.append_time_ms <= seen.append_time_ms) {
+                progress.newest = Some((partition, seen));
+            }
+            false
+        });
+    }
+
     /// Commits the processed records. During a cooperative rebalance, the call may wait for the next generation.
     ///
     /// # Errors
@@ -85,7 +95,12 @@ impl Shared {
             generation: generation.cast_unsigned(),
             mirror: false,
         };
-        let result = self.cluster.commit_offsets(request).await.map_err(|error| match error {
+        let newest = self.progress.borrow().newest;
+        let result = match newest {
+            Some((partition, last)) => self.cluster.partition(partition).commit_after(last, request).await,
+            None => self.cluster.commit_offsets(request).await,
+        };
+        let result = result.map_err(|error| match error {
             Error::Unsettled { last } => *last,
             error => error,
         });
