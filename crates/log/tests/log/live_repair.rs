@@ -272,7 +272,7 @@ fn the_scrub_finds_a_damaged_seal_that_a_start_would_take_for_damage() {
     let store = stores(&log.disk).pop().unwrap();
     log.opened.writer.seal().unwrap();
     log.opened.writer.close(VALUES as u64 - 1).unwrap();
-    assert_eq!(log.scrub(64), []);
+    assert_eq!(log.scrub(64), [0_u64; 0]);
     // The last seal but one.
     let position = log.disk.cached_bytes(&store).unwrap().len() as u64 - 60;
     log.disk.corrupt(&store, position, 1);
