@@ -135,7 +135,7 @@ impl TopicTail {
 
     /// Makes the record at `offset` the next one of its partition.
     pub fn seek(&mut self, partition: u32, offset: u64) {
-        // A consumer seeks by itself, so its history must stay the same.
+        // A consumer seeks without its user's knowledge, so its tail must still notice another history afterwards.
         let last = self.drop_place(partition).filter(|_| self.is_selective);
         let last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
         self.places.insert(partition, Place { last, ..Place::at(Start::Offset(offset), None) });

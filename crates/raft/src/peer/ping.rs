@@ -8,7 +8,7 @@ use crate::node::Node;
 use seedlog_runtime::clock;
 use std::convert::Infallible;
 
-/// A busy leader may miss fewer pings in a row.
+/// The leader counts as unreachable after so many failed pings in a row. A busy leader may miss one or two.
 const FAILURES_MAX: u32 = 3;
 
 /// Calls the leader every few seconds, and notes in the node's contact whether it is unreachable.

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-/// No other program has a file of this name, which the node would overwrite.
+/// The node overwrites this file, so the name must differ from those of other programs.
 const FILE: &str = "seedlog.reserve";
 /// The file grows and shrinks by this much. Another program may take what an operation leaves of a step.
 const STEP_BYTES: u64 = 256 << 10;
