@@ -36,7 +36,7 @@ pub enum Unready {
         if missing.len() == 1 { "is" } else { "are" }
     )]
     NoMajority { voters: usize, missing: Vec<String> },
-    /// The writer, a read, or the measurement of the free space, has waited for the disk for longer than `longest`.
+    /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
     #[error("the disk has not finished a read or a write for more than {longest:?}")]
     DiskStalled { longest: Duration },
     /// The follower has no space for the entries of its leader, so it falls behind.

@@ -181,7 +181,8 @@ fn spawn_tasks(node: &Node) {
     drop(spawn(scrub::run(node.clone())));
     drop(spawn(tail_recovery::run(node.clone())));
     drop(spawn(ready::run(node.clone())));
-    spawn_until_stopped(&node.group.process.stop, node.disk_space().clone().probe());
+    let (stop, probe) = (node.group.process.stop.clone(), node.disk_space().clone().probe());
+    spawn_until_stopped(&node.group.process.stop, async move { stop.fail(probe.await) });
 }
 
 /// What the node's disk says about its past.

@@ -113,6 +113,35 @@ fn an_idle_leader_whose_file_system_hangs_transfers_the_leadership_and_can_be_st
 }
 
 #[test]
+fn an_idle_leader_whose_syncs_hang_transfers_the_leadership() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
+    let stalled = cluster.leader(&cluster.nodes[0]).unwrap();
+    let other = cluster.nodes.iter().find(|node| node.rpc != stalled.rpc).unwrap();
+    cluster.choose(stalled, true);
+    within(SOON, || cluster.leader(other).filter(|leader| leader.rpc != stalled.rpc));
+    assert!(readyz(stalled).1.contains("DISK_STALLED"));
+}
+
+#[test]
+fn an_idle_node_replaces_a_removed_reserve_and_stops_without_its_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &[]);
+    // The probe has opened the reserve when it has written to it.
+    let written = || std::fs::metadata(data.join("seedlog.reserve")).and_then(|it| it.modified()).ok();
+    let is_probed = || {
+        let first = within(SOON, written);
+        within(SOON, || written().filter(|time| *time != first));
+    };
+    is_probed();
+    std::fs::remove_file(data.join("seedlog.reserve")).unwrap();
+    is_probed();
+    std::fs::rename(&data, dir.path().join("moved")).unwrap();
+    within(SOON, || node.stderr().contains("the node has stopped").then_some(()));
+}
+
+#[test]
 fn the_tail_of_a_single_node_outlasts_a_stalled_disk() {
     let dir = tempfile::tempdir().unwrap();
     let (library, data) = (compile(dir.path(), HANGING_STATVFS), dir.path().join("data"));

@@ -102,13 +102,15 @@ impl DiskSpace {
         free_bytes
     }
 
-    /// Measures the free space again and again. If the file system hangs, new entries wait for their reservation and
-    /// never reach the writer, so only this probe notices it.
-    pub async fn probe(self: Arc<DiskSpace>) {
+    /// Measures the free space and [probes](Disk::probe) the disk again and again. Only this notices a disk that hangs
+    /// or fails while no entry reaches the writer. Returns the error of a failed probe.
+    pub async fn probe(self: Arc<DiskSpace>) -> std::io::Error {
         loop {
             *self.probing.lock().expect("no holder panics") = Some(clock::now());
             let space = self.clone();
-            seedlog_runtime::blocking(move || space.measure()).await;
+            if let (_, Err(error)) = seedlog_runtime::blocking(move || (space.measure(), space.disk.probe())).await {
+                return error;
+            }
             *self.probing.lock().expect("no holder panics") = None;
             clock::sleep(PROBE_EVERY).await;
         }

@@ -81,6 +81,11 @@ pub trait Disk: Send + Sync + 'static {
     fn map(&self, path: &Path, len: usize) -> io::Result<Arc<dyn Map>>;
     /// The free bytes of the file system that holds `dir`. Fewer if it is short of inodes.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
+    /// Writes and syncs a byte that means nothing, to show that the disk works: a frozen or read-only file system still
+    /// reports its free space. Only [`ReservingDisk`] has a file for this. A full disk is no error.
+    fn probe(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// An open file. Positions are bytes from its start.

@@ -2,7 +2,7 @@
 //!
 //! The file `seedlog.reserve` holds this space. If an operation finds the disk full, the file shrinks step by step until the
 //! operation succeeds. So a node can start, vote and trim on a disk that is full to the last byte, or over its quota.
-//! The nodes of the simulation do not use this disk yet.
+//! The file also takes the writes of [`Disk::probe`]. The nodes of the simulation do not use this disk yet.
 
 use super::{Disk, File, Lock, Map, OpenMode};
 use std::io::{self, ErrorKind};
@@ -22,6 +22,8 @@ pub struct ReservingDisk {
     bytes: u64,
     /// Whether the file has all its bytes. The holder of the lock may change the file.
     is_whole: Arc<Mutex<bool>>,
+    /// The file stays open, so that only the errors of a write count for a probe, and not a lack of descriptors.
+    probed: Arc<Mutex<Option<Arc<dyn File>>>>,
 }
 
 /// How many bytes a [`ReservingDisk`] holds in `dir` now.
@@ -32,7 +34,7 @@ pub fn reserved_bytes(disk: &dyn Disk, dir: &Path) -> u64 {
 impl ReservingDisk {
     /// Holds `bytes` in the directory `dir`, which need not exist yet.
     pub fn new(disk: Arc<dyn Disk>, dir: &Path, bytes: u64) -> ReservingDisk {
-        ReservingDisk { disk, path: dir.join(FILE), bytes, is_whole: Arc::default() }
+        ReservingDisk { disk, path: dir.join(FILE), bytes, is_whole: Arc::default(), probed: Arc::default() }
     }
 
     /// Runs an operation that may be repeated after it has found the disk full. A sync may not.
@@ -85,6 +87,27 @@ impl Disk for ReservingDisk {
             Err(error) if error.kind() == ErrorKind::StorageFull => held(),
             Err(_) => free.saturating_add(held()),
         })
+    }
+
+    fn probe(&self) -> io::Result<()> {
+        let mut probed = self.probed.lock().expect("no holder panics");
+        if let Some(file) = &*probed
+            && !file.is_at(&self.path)?
+        {
+            // Another program has removed the file.
+            *probed = None;
+            *self.is_whole.lock().expect("no holder panics") = false;
+            if let Err(error) = self.fill()
+                && error.kind() == ErrorKind::NotFound
+            {
+                return Err(error);
+            }
+        }
+        *probed = probed.take().or_else(|| self.disk.open(&self.path, OpenMode::ReadWrite).ok());
+        match probed.as_ref().map_or(Ok(()), |file| file.write_all_at(&[0], 0).and_then(|()| file.sync_data())) {
+            Err(error) if error.kind() == ErrorKind::StorageFull => Ok(()),
+            done => done,
+        }
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
