@@ -186,6 +186,16 @@ fn calls_whose_requests_never_arrive_count_for_their_connection() {
 }
 
 #[test]
+fn tiny_frames_count_on_the_http_port_too() {
+    let small = Small::start();
+    // `:method: POST`, `:scheme: http`, `:path: /` and `:authority`, in HPACK.
+    let head = frame(1, 4, 1, &[&[0x83, 0x86, 0x84, 1, 9][..], b"localhost"].concat());
+    let _held = hold(&small.node.http, 100, &[PREFACE, &head, &frame(0, 0, 1, b" ").repeat(8000)].concat());
+    small.holds_after(50.0, "memory_connections_total");
+    assert!(sample(small.node.pid()).peak < 140.0, "only the measured memory has limited the frames");
+}
+
+#[test]
 fn a_leader_adds_no_more_nodes_than_its_memory_allows() {
     let dir = tempfile::tempdir().unwrap();
     let data = |name: &str| dir.path().join(name).display().to_string();

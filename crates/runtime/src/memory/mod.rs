@@ -12,6 +12,8 @@ mod account;
 #[cfg(not(madsim))]
 mod answer;
 mod budget;
+#[cfg(not(madsim))]
+mod counted;
 mod excess;
 #[cfg(not(madsim))]
 mod request;
@@ -24,9 +26,9 @@ pub use account::{Account, Accounts, Charge, Rank, accounts};
 pub use answer::Answer;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
-pub(crate) use request::Request;
+pub use counted::Counted;
+#[cfg(not(madsim))]
+pub use request::Request;
 pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};
 #[cfg(not(madsim))]
-pub(crate) use transport::Transport;
-#[cfg(not(madsim))]
-pub use transport::call_bytes;
+pub use transport::{Transport, call_bytes};

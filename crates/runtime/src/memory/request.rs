@@ -1,4 +1,4 @@
-//! [`Request`]: the body of a request on the gRPC port. Passes a large message on only when it has a reservation.
+//! [`Request`]: the body of a request. Passes a large gRPC message on only when it has a reservation.
 
 use super::{Account, Charge, NoMemory, RESERVED_FROM_BYTES, Rank, Reservation, Transport, reservations};
 use crate::rpc::MESSAGE_BYTES_MAX;
@@ -13,6 +13,7 @@ use tonic::Status;
 /// In gRPC, a byte of flags and the length of the message come before each message.
 const HEAD_BYTES: usize = 5;
 
+/// Reports what its handler reads to the [`Transport`] of its connection.
 pub struct Request {
     body: tonic::body::Body,
     transport: Transport,
@@ -45,7 +46,7 @@ impl Request {
     }
 
     /// The body has gRPC messages. One without memory ends it with the status of `refuse`.
-    pub fn of_messages(
+    pub(crate) fn of_messages(
         mut self,
         account: &Account,
         first: &Arc<FirstReservation>,

@@ -9,7 +9,7 @@ use super::caller::Caller;
 use super::socket::Socket;
 use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection};
 use crate::clock;
-use crate::memory::Transport;
+use crate::memory::{Counted, Transport};
 use futures_util::future::BoxFuture;
 use std::io;
 use std::io::IoSlice;
@@ -22,10 +22,9 @@ use tonic::transport::server::Connected;
 const PREFACE_BYTES: usize = 24;
 
 pub struct Gathering {
-    socket: Socket,
+    socket: Counted<Socket>,
     connection: OpenConnection,
     caller: Caller,
-    transport: Transport,
     /// How many bytes the client must still send before the deadline.
     awaited: usize,
     deadline: BoxFuture<'static, ()>,
@@ -36,15 +35,8 @@ pub struct Gathering {
 impl Gathering {
     pub fn new(socket: Socket, connection: OpenConnection, caller: Caller) -> Gathering {
         let deadline = Box::pin(clock::sleep(FIRST_REQUEST_DEADLINE));
-        let transport = Transport::new(&caller.account);
-        Gathering { socket, connection, caller, transport, awaited: PREFACE_BYTES, deadline, waited: false }
-    }
-
-    fn check_open(&self, context: &Context<'_>) -> io::Result<()> {
-        match self.caller.account.poll_closed(context) {
-            Poll::Ready(()) => Err(io::Error::other("the node needs the memory or the descriptor of this connection")),
-            Poll::Pending => Ok(()),
-        }
+        let socket = Counted::new(socket, &caller.account);
+        Gathering { socket, connection, caller, awaited: PREFACE_BYTES, deadline, waited: false }
     }
 
     /// Returns `Pending` the first time, and puts this task at the end of the queue.
@@ -61,22 +53,15 @@ impl Connected for Gathering {
     type ConnectInfo = (Caller, Transport);
 
     fn connect_info(&self) -> (Caller, Transport) {
-        (self.caller.clone(), self.transport.clone())
+        (self.caller.clone(), self.socket.transport().clone())
     }
 }
 
 impl AsyncRead for Gathering {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let gathering = self.get_mut();
-        gathering.check_open(context)?;
-        ready!(gathering.caller.account.poll_turn(context));
         let before = into.filled().len();
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
-        if read.is_ready() {
-            gathering.transport.received(&into.filled()[before..]);
-            // If these bytes have exceeded the budget, the library must not decode them.
-            gathering.check_open(context)?;
-        }
         if gathering.awaited > 0 {
             gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);
             if read.is_pending() && gathering.deadline.as_mut().poll(context).is_ready() {
@@ -99,7 +84,6 @@ impl AsyncWrite for Gathering {
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let gathering = self.get_mut();
-        gathering.check_open(context)?;
         ready!(gathering.let_others_go_first(context));
         let written = Pin::new(&mut gathering.socket).poll_write_vectored(context, bytes);
         if written.is_ready() && bytes.first().is_some_and(|first| says_calm_down(first)) {
@@ -116,12 +100,10 @@ impl AsyncWrite for Gathering {
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let gathering = self.get_mut();
         gathering.waited = false;
-        gathering.check_open(context)?;
-        Pin::new(&mut gathering.socket).poll_flush(context).map_ok(|()| gathering.transport.flushed())
+        Pin::new(&mut gathering.socket).poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.check_open(context)?;
         Pin::new(&mut self.get_mut().socket).poll_shutdown(context)
     }
 }

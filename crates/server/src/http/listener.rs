@@ -10,12 +10,11 @@ use crate::endpoints::Stage;
 use crate::stopping::Stopping;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
-use seedlog_runtime::memory::{Answer, call_bytes};
+use seedlog_runtime::memory::{self, Answer, Counted, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
 use std::future::{pending, poll_fn};
@@ -89,10 +88,14 @@ async fn serve_connection(
     let requests = Arc::new(Requests::default());
     let (counted, account) = (requests.clone(), connection.account().clone());
     let caller = Caller { address: socket.peer_addr().ok(), account, ..Caller::default() };
+    let socket = Counted::new(socket, connection.account());
+    let transport = socket.transport().clone();
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
-        let window = if request.version() == Version::HTTP_2 { WINDOW_BYTES as usize } else { 0 };
-        let call = caller.account.charge(call_bytes(&request) + window);
+        transport.call_began();
+        let call = caller.account.charge(call_bytes(&request));
         request.extensions_mut().insert(caller.clone());
+        let transport = transport.clone();
+        let request = request.map(|body| memory::Request::new(tonic::body::Body::new(body), transport.clone()));
         let request = Some(request).filter(|_| !caller.account.is_closed());
         let (stage, hosts, under_way) = (stage.borrow().clone(), hosts.clone(), UnderWay::new(counted.clone()));
         async move {
@@ -100,6 +103,7 @@ async fn serve_connection(
             let handler = Box::pin(routes::answer(stage, &hosts, request.ok_or(closing)?.map(Body::new)));
             let answer = call.account().while_open(handler).await.ok_or(closing)?;
             drop(under_way);
+            transport.answered();
             Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
         }
     });
@@ -110,11 +114,11 @@ async fn serve_connection(
         served.as_mut().poll(context)
     });
     let ended = seedlog_runtime::select! {
-    () = connection.account().closed() => return,
-     ended = in_turn => Some(ended),
-            () = stopping.wait() => None,
-            () = requests.are_late() => return connection.was_silent(),
-        };
+        () = connection.account().closed() => return,
+        ended = in_turn => Some(ended),
+        () = stopping.wait() => None,
+        () = requests.are_late() => return connection.was_silent(),
+    };
     if let Some(ended) = ended {
         if let Err(error) = ended {
             // The code with which HTTP/2 closes the connection of a client that floods it.
