@@ -21,7 +21,7 @@ Without --follow the command reads one partition after the other, up to its end 
 node stops, the command continues with another node at the next record.
 
 With --group the command shares the partitions with the other members of the group, and goes on where the group has
-stopped; --from applies only to partitions for which the group has no offset yet. It commits what it has written out,
+stopped; --from applies only while the group has no offset in the topic. It commits what it has written out,
 once a second and at its end. Without --follow it ends at the end of its partitions. `seedlog group` shows and moves
 the offsets.
 

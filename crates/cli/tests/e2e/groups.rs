@@ -172,6 +172,9 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     user.must("topic set t --partitions 4");
     user.must("produce -t t -p 3 -m y");
     assert_eq!(user.must("consume -t t -g g --from latest"), "y\n");
+    user.must("topic set t --partitions 5");
+    user.must("produce -t t -p 4 -m z");
+    assert_eq!(user.must("consume -t t -g g --from 2100-01-01T00:00:00Z"), "z\n");
     user.must("consume -t default -g g");
     user.must("group delete g -t t --yes");
     assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");

@@ -180,28 +180,26 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 }
 
 /// Finds where the new partitions start. A start that is no committed offset is committed before the first delivery, so
-/// that the next member does not choose a later one. [`Start::Latest`] is committed for all partitions at once. So a
-/// partition that has no offset later was added since, and all its records are new.
+/// that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
+/// partitions at once. So a partition that has no offset later was added since, and all its records are new.
 async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
     if added.is_empty() {
         return Ok(Vec::new());
     }
-    let (mut starts, mut positions) = (Vec::new(), Vec::new());
+    let (mut starts, mut positions, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
     let newest = shared.progress.borrow().newest;
     if let Some((partition, last)) = newest {
         shared.cluster.partition(partition).check_last_read(last).await?;
     }
-    let starts_at_end = start == Start::Latest && partitions.iter().all(|found| found.offset.is_none());
-    let (own, others): (Vec<_>, Vec<_>) =
-        partitions.into_iter().partition(|it| added.binary_search(&it.partition).is_ok());
-    for found in own {
-        let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = found;
+    let start = if partitions.iter().all(|found| found.offset.is_none()) { start } else { Start::Earliest };
+    for GroupPartition { partition, offset: committed, first_offset, next_offset, .. } in partitions {
         let processed = match committed.map_or(start, Start::Offset) {
             Start::Offset(offset) if committed.is_some() => offset,
             Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
-            Start::Latest if starts_at_end => next_offset,
-            Start::Earliest | Start::Latest => first_offset,
+            Start::Earliest => first_offset,
+            Start::Latest => next_offset,
+            Start::Time(_) if first_offset == next_offset => next_offset,
             start @ Start::Time(_) => {
                 let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
                 match shared.cluster.partition(partition).fetch(fetch).await {
@@ -210,10 +208,13 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
                 }
             }
         };
-        starts.push((partition, processed, first_offset..next_offset));
-        positions.push((partition, Position { processed, committed }));
+        if added.binary_search(&partition).is_ok() {
+            starts.push((partition, processed, first_offset..next_offset));
+            positions.push((partition, Position { processed, committed }));
+        } else if start != Start::Earliest {
+            others.push((partition, processed));
+        }
     }
     shared.progress.send_modify(|progress| progress.partitions.extend(positions));
-    let ends = others.iter().filter(|_| starts_at_end).map(|it| (it.partition, it.next_offset));
-    shared.commit_with(ends.collect()).await.1.map(|()| starts)
+    shared.commit_with(others).await.1.map(|()| starts)
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 /// Options of a [`Consumer`](super::Consumer).
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
-    /// Where the consumer starts in a partition for which the group has no committed offset.
+    /// Where the group starts if it has no committed offset in the topic. It reads a partition that is added later from
+    /// its beginning.
     pub start: Start,
     /// The strategies that the consumer accepts, the preferred one first. All members must have one in common.
     pub strategies: Vec<Strategy>,
