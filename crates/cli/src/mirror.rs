@@ -93,7 +93,8 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
     let mirror = mirror::Mirror::new(source, destination, options);
     if args.status {
         let status = mirror.status().await.map_err(failed)?;
-        return output::result(format, &status_json(&status), &status_text(&status));
+        let shown = output::result(format, &status_json(&status), &status_text(&status))?;
+        return status.gap.map_or(Ok(shown), |gap| Err(failed(gap)));
     }
     if args.skip_trimmed && !args.yes {
         crate::topic::confirm(&deleted_by_skipping(&mirror.status().await.map_err(failed)?))?;
@@ -157,7 +158,7 @@ fn log() -> impl FnMut(News) + Send {
     let mut is_announced = false;
     move |news| match news {
         News::Began(status) => {
-            let MirrorStatus { source_id, destination_id, partitions } = &status;
+            let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
             let (partitions, lag) = (counted(partitions.len() as u64, "partition"), status.lag());
             if !std::mem::replace(&mut is_announced, true) {
                 tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
@@ -260,7 +261,7 @@ mod tests {
     #[test]
     fn the_standing_names_the_trimmed_offsets() {
         let partitions = vec![PartitionStatus { topic: "t".into(), partition: 1, source: 5..9, destination: 0..2 }];
-        let status = MirrorStatus { source_id: "a".into(), destination_id: "b".into(), partitions };
+        let status = MirrorStatus { source_id: "a".into(), destination_id: "b".into(), partitions, gap: None };
         assert!(status_text(&status).contains("t, partition 1: 2..5"), "{}", status_text(&status));
         assert_eq!(status_json(&status)["lag"], 4);
     }

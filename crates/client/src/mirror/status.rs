@@ -15,6 +15,8 @@ pub struct MirrorStatus {
     pub destination_id: String,
     /// All partitions that the mirror copies.
     pub partitions: Vec<PartitionStatus>,
+    /// [`MirrorError::Trimmed`] for the first partition whose copy cannot continue without a gap.
+    pub gap: Option<MirrorError>,
 }
 
 impl MirrorStatus {
@@ -32,7 +34,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If a cluster does not answer, or if the mirror could not continue this copy: see [`MirrorError`]. Deleted
-    /// records are no error here.
+    /// records are no error here: see [`MirrorStatus::gap`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
         self.find_named().await?;
         Ok(self.list_pairs(&Claimed::new(), true).await?.0)
@@ -73,7 +75,10 @@ impl Mirror {
         }
         self.for_each(&comparisons, |(pair, status)| self.compare(pair, status)).await?;
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
-        Ok((MirrorStatus { source_id, destination_id, partitions }, pairs))
+        let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
+            Some(MirrorError::Trimmed { trimmed: it.trimmed()?, topic: it.topic, partition: it.partition })
+        });
+        Ok((MirrorStatus { source_id, destination_id, partitions, gap }, pairs))
     }
 
     /// The clients of one partition at the source and at the destination. The copy must exist.

@@ -132,10 +132,13 @@ fn records_trimmed_before_they_were_copied_are_skipped_only_if_that_is_allowed()
     let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
     produce(&a.rpc, &["a0", "a1", "a2"]);
     at(&a, "topic trim default 1 --yes");
+    assert_eq!(status(&a, &b)["partitions"][0]["trimmed"], json!([0, 1]), "a new copy begins after them");
     once(&a, &b, &[]);
     produce(&a.rpc, &["a3", "a4", "a5"]);
     must(&["topic", "trim", "default", "5", "--yes", "--addr", &a.rpc], b"");
-    assert_eq!(status(&a, &b)["partitions"][0]["trimmed"], json!([3, 5]));
+    let stuck = run(&mirror(&a, &b, &["--status"]), b"");
+    assert_eq!(stuck.status.code(), Some(1));
+    has(&text(&stuck.stdout), "3..5, before they were copied");
     let trimmed = refusal(&a, &b, &[]);
     assert!(trimmed.contains("has deleted the offsets 3..5 of \"default\""), "{trimmed}");
     assert!(trimmed.contains("--skip-trimmed"), "{trimmed}");
