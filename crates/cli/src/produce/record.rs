@@ -60,7 +60,9 @@ impl Template {
     /// If the input should be JSON and is not a record.
     pub fn record(&self, input: &Bytes, number: u64) -> Result<Record, BadRecord> {
         if !self.json {
-            let (key, value) = self.cut(input).unwrap_or_else(|| (self.key.clone(), input.clone()));
+            // A byte order mark would move the first key to another partition. A value keeps all its bytes.
+            let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
+            let (key, value) = self.cut(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
             return Ok(Record { value, key, headers: self.headers.clone(), ..Record::default() });
         }
         let bad = |why: String| BadRecord { number, why };
@@ -159,7 +161,9 @@ mod tests {
     #[test]
     fn a_key_ends_at_the_first_delimiter() {
         let template = Template::new(false, Some("::"), Some("k"), &[]).unwrap();
-        for (line, key, value) in [("a::b::c", "a", "b::c"), ("::", "", ""), ("a:b", "k", "a:b")] {
+        for (line, key, value) in
+            [("a::b::c", "a", "b::c"), ("::", "", ""), ("\u{feff}a::b", "a", "b"), ("a:b", "k", "a:b")]
+        {
             let record = template.record(&line.into(), 1).unwrap();
             assert_eq!((record.key.unwrap(), record.value), (key.into(), value.into()), "{line}");
         }
