@@ -78,14 +78,12 @@ impl Until {
 
     /// A time cannot name this moment, because the last records may have the same append time as the deletion.
     async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
-        // The topic of this name at the start of the chunk that was read last.
-        let mut later = None;
-        // The topics at the start of that chunk.
-        let mut later_topics: Option<Arc<Topics>> = None;
+        // The topics at the start of the chunk that was read last.
+        let mut later: Option<Arc<Topics>> = None;
         for (at, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
             let id = chunk.after.state.topics.find(name);
-            if id.is_some() && later.is_some_and(|later| later != id) {
+            if id.is_some() && later.as_ref().is_some_and(|later| later.find(name) != id) {
                 // The log has removed the segment with the deletion before a backup had it.
                 return match chunks[at + 1].before.records - info.after.records {
                     0 => Ok((at, chunk)),
@@ -94,13 +92,12 @@ impl Until {
                     ))),
                 };
             }
-            if id.is_none() && later_topics.is_some_and(|later| hides_a_deletion(&chunk.after.state.topics, &later)) {
+            if id.is_none() && later.is_some_and(|later| hides_a_deletion(&chunk.after.state.topics, &later)) {
                 let why = "it lacks a topic that was created and deleted later, maybe with this name; --until-offset \
                            restores an earlier topic";
                 return Err(self.not_covered(why.to_owned()));
             }
-            later = Some(chunk.before.state.topics.find(name));
-            later_topics = Some(chunk.before.state.topics.clone());
+            later = Some(chunk.before.state.topics.clone());
             let deletions = chunk.outcomes().filter(|(entry, outcome)| {
                 matches!(outcome, Outcome::Topic(topic) if topic.name == name)
                     && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
