@@ -3,6 +3,7 @@
 use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, Vote, encode_membership};
 use rand::Rng as _;
+use seedlog_log::{Command, Generation, Group, GroupChange, State};
 use seedlog_log::{Config, Entry, EntryId, FeatureLevel, Identity, Kind, OpenError, WriteError, change_owner};
 use seedlog_runtime::disk::Disk;
 use std::collections::BTreeMap;
@@ -55,9 +56,25 @@ pub fn found_cluster(
     VoteFile::new(disk.clone(), dir, founder).save(&Vote::new(id.term, founder.node_id)).map_err(FoundError::Vote)?;
     let me = Peer { name: name.to_owned(), rpc_addr: rpc_addr.to_owned(), level: FeatureLevel::SUPPORTED };
     let membership = encode_membership(&Membership::from(BTreeMap::from([(founder.node_id, me)])));
-    log.write(&[Entry { id, kind: Kind::Membership, time_ms: 0, payload: membership.into() }])?;
+    let mut entries = vec![Entry { id, kind: Kind::Membership, time_ms: 0, payload: membership.into() }];
+    entries.extend(ends_of_generations(log.state(), id));
+    log.write(&entries)?;
     log.sync()?;
     // The only voter has synced all entries.
-    log.set_committed(id.index);
+    log.set_committed(id.index + entries.len() as u64 - 1);
     Ok(log.seal()?)
+}
+
+/// The entries after `last` that remove the members of all groups. A running member has its position in the old
+/// cluster's history. It must join again and start at the committed offsets, because Kafka's clients cannot notice
+/// another cluster.
+fn ends_of_generations(state: &State, last: EntryId) -> Vec<Entry> {
+    let with_members = state.groups.iter().filter(|(_, group)| !group.generation.members.is_empty());
+    let end = |((name, group), index): ((&str, &Group), u64)| {
+        let (number, protocol_type) = (group.generation.number.wrapping_add(1), group.generation.protocol_type.clone());
+        let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
+        let payload = Command::Group { name: name.to_owned(), change }.encode().into();
+        Entry { id: EntryId { index, ..last }, kind: Kind::Command, time_ms: state.time_ms, payload }
+    };
+    with_members.zip(last.index + 1..).map(end).collect()
 }

@@ -181,6 +181,19 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
 }
 
 #[test]
+fn a_restored_cluster_has_the_offsets_of_a_group_but_not_its_members() {
+    let (_node, user) = start(&[]);
+    user.must("consume -t t -g g");
+    let _member = follow(&user, "consume -t t -g g -f --session-timeout 10m");
+    within(SOON, || (owned(&user) == 1).then_some(()));
+    user.must("backup create backup");
+    user.must("backup restore backup restored");
+    let restored = Node::agent(&["--data-dir", user.path("restored").to_str().unwrap()], &[]);
+    let listed = User::of(&restored.rpc).must("group list");
+    assert_eq!(listed, "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    t\n");
+}
+
+#[test]
 fn a_group_that_waits_for_a_member_says_so() {
     let (node, user) = start(&[]);
     let stopped = follow(&user, "consume -t t -g g -f --session-timeout 10m");
