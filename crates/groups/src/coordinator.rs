@@ -58,6 +58,10 @@ impl<R> Coordinator<R> {
     fn handle_for(&mut self, event: Event<R>, context: &mut Context<'_, R>) {
         let all_bytes = self.bytes;
         let (mut group, bytes) = self.take(context);
+        let leave_bytes = match &event {
+            Event::Request(leave @ Request::Leave(_), _) => Some(leave.bytes()).filter(|_| all_bytes <= BYTES_MAX),
+            _ => None,
+        };
         match event {
             // These two are frequent, and mostly change nothing.
             Event::Request(Request::Heartbeat(request), reply) => {
@@ -82,7 +86,7 @@ impl<R> Coordinator<R> {
                 }
             }
             Event::Request(Request::Sync(request), reply) => group.sync(request, reply, context),
-            Event::Request(Request::Leave(request), reply) => group.leave(request, reply, context),
+            Event::Request(Request::Leave(request), reply) => group.leave(request, leave_bytes, reply, context),
             Event::Proposed { result, .. } => {
                 group.is_proposing = false;
                 match result {

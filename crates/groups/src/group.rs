@@ -1,6 +1,7 @@
 //! One group in the memory of the coordinator, and the requests of its members except the join.
 
 use crate::action::{Action, Context};
+use crate::join::MEMBERS_MAX;
 use crate::message::{Response, code_of};
 use crate::session::Session;
 use bytes::Bytes;
@@ -25,7 +26,8 @@ pub(crate) struct Group<R> {
     pub waits_since: Duration,
     pub is_proposing: bool,
     /// A member gets its answer when the log knows that it is gone. So neither a new leader nor its next command finds it.
-    pub leaving: Vec<(R, LeaveGroupResponse)>,
+    leaving: Vec<(R, LeaveGroupResponse)>,
+    pub leaving_bytes: usize,
 }
 
 impl<R> Group<R> {
@@ -40,6 +42,7 @@ impl<R> Group<R> {
             waits_since: now,
             is_proposing: false,
             leaving: Vec::new(),
+            leaving_bytes: 0,
         }
     }
 
@@ -115,7 +118,12 @@ impl<R> Group<R> {
         }
     }
 
-    pub fn leave(&mut self, request: LeaveGroupRequest, reply: R, context: &mut Context<'_, R>) {
+    /// `bytes` is the memory of the answer. Without memory for it, the answer does not wait for the log.
+    pub fn leave(&mut self, request: LeaveGroupRequest, bytes: Option<usize>, reply: R, context: &mut Context<'_, R>) {
+        if request.members.len() > MEMBERS_MAX {
+            let refusal = LeaveGroupResponse { error: ErrorCode::INVALID_REQUEST, ..Default::default() };
+            return context.answer(Some(reply), || Response::Leave(refusal));
+        }
         let mut response = LeaveGroupResponse::default();
         for member in request.members {
             let instance_id = member.instance_id.as_deref();
@@ -125,10 +133,17 @@ impl<R> Group<R> {
             self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
             response.members.push(LeftMember { member, error });
         }
-        if response.members.iter().any(|left| left.error == ErrorCode::NONE) {
+        if let Some(bytes) = bytes.filter(|_| response.members.iter().any(|left| left.error == ErrorCode::NONE)) {
+            self.leaving_bytes += bytes;
             return self.leaving.push((reply, response));
         }
         context.answer(Some(reply), || Response::Leave(response));
+    }
+
+    /// The answers that have waited for the log.
+    pub fn take_leaving(&mut self) -> Vec<(R, LeaveGroupResponse)> {
+        self.leaving_bytes = 0;
+        std::mem::take(&mut self.leaving)
     }
 
     /// Ends a session. Its waiting requests get `error`.
@@ -156,7 +171,7 @@ impl<R> Group<R> {
         while let Some(id) = self.sessions.keys().next().cloned() {
             self.remove(&id, error, reason, context);
         }
-        for (reply, _) in self.leaving.drain(..) {
+        for (reply, _) in self.take_leaving() {
             context.answer(Some(reply), || Response::Leave(LeaveGroupResponse { error, ..Default::default() }));
         }
     }

@@ -10,7 +10,7 @@ use seedlog_log::{BadGroup, GroupMember};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-const MEMBERS_MAX: usize = 1000;
+pub(crate) const MEMBERS_MAX: usize = 1000;
 const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 1000..=1_800_000;
 const PROTOCOLS_MAX: usize = 8;
 /// For a protocol, its type, and an instance id.
@@ -124,7 +124,8 @@ impl<R> Group<R> {
         let bytes = |it: &Session<R>| {
             2 * size_of_val(it) + it.member.bytes() + it.subscriptions.iter().map(|own| own.len() + 64).sum::<usize>()
         };
-        size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + self.offered_ids.len() * OFFER_BYTES
+        let waiting = self.offered_ids.len() * OFFER_BYTES + self.leaving_bytes;
+        size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + waiting
     }
 }
 

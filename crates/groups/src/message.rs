@@ -13,6 +13,8 @@ use seedlog_log::BadGroup;
 
 /// No message of a member has a later version.
 const VERSION: i16 = 5;
+/// The memory of an element of a list, without its texts.
+const ELEMENT_BYTES: usize = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
@@ -55,6 +57,17 @@ impl Request {
             Request::Heartbeat(request) => &request.group,
             Request::Leave(request) => &request.group,
         }
+    }
+
+    /// At least the memory of the request, and of a response that repeats it.
+    pub fn bytes(&self) -> usize {
+        let elements = match self {
+            Request::Join(request, _) => request.protocols.len(),
+            Request::Sync(request) => request.assignments.len(),
+            Request::Heartbeat(_) => 0,
+            Request::Leave(request) => request.members.len(),
+        };
+        self.encode().len() + (4 + elements) * ELEMENT_BYTES
     }
 
     /// Whether the response may wait for other members.

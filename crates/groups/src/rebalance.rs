@@ -69,7 +69,7 @@ impl<R> Group<R> {
         if !ids.is_empty() {
             return self.propose(GroupChange::RemoveMembers { generation: self.stored.number, ids }, context);
         }
-        for (reply, response) in self.leaving.drain(..) {
+        for (reply, response) in self.take_leaving() {
             context.answer(Some(reply), || Response::Leave(response));
         }
         if !self.is_rebalancing {

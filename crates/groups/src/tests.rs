@@ -214,6 +214,20 @@ fn the_last_member_leaves_when_the_log_has_the_empty_generation() {
 }
 
 #[test]
+fn leaves_wait_for_the_log_only_while_the_coordinator_has_memory() {
+    let mut cluster = Cluster::with(&["a"], None);
+    let mut leave = |others: usize| {
+        cluster.join("b", true, None, "t");
+        let ids = std::iter::repeat_n("x".repeat(400), others).chain(["b".into(), "a".into()]);
+        let members = ids.map(|member_id| LeavingMember { member_id, instance_id: None }).collect();
+        cluster.send("leave", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
+        cluster.answers.get("leave").map(Response::error)
+    };
+    assert_eq!((0..100).filter(|_| leave(998).is_none()).count(), 32);
+    assert_eq!(leave(999), Some(ErrorCode::INVALID_REQUEST));
+}
+
+#[test]
 fn a_new_leader_does_not_wait_for_a_member_that_has_left() {
     let mut cluster = Cluster::with(&["a", "b"], None);
     let members = vec![LeavingMember { member_id: "b".into(), instance_id: None }];

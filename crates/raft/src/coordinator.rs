@@ -10,13 +10,43 @@ use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
 use seedlog_log::{Command, GroupChange, Outcome, Refusal};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 const TICK: Duration = Duration::from_millis(100);
 /// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
 /// count for the sessions.
 const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
+
+/// The memory of the requests that wait for the coordinator. Their connections may have closed, and count nothing.
+const QUEUED_BYTES_MAX: usize = 8 << 20;
+
+type Queued = (Event<Reply>, OwnedSemaphorePermit);
+
+/// The requests that wait for the coordinator.
+pub struct Queue {
+    requests: mpsc::UnboundedSender<Queued>,
+    bytes: Arc<Semaphore>,
+}
+
+impl Queue {
+    pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
+        let (requests, received) = mpsc::unbounded_channel();
+        (Queue { requests, bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)) }, received)
+    }
+
+    fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {
+        let bytes = self.bytes.clone().try_acquire_many_owned(request.bytes().min(QUEUED_BYTES_MAX) as u32);
+        let reason =
+            |_| format!("the requests that wait for the coordinator take the limit of {QUEUED_BYTES_MAX} bytes");
+        let bytes = bytes.map_err(reason).map_err(|reason| ReadError::NoQuorum { reason })?;
+        let (reply, answer) = oneshot::channel();
+        // If the task has ended, the reply is dropped.
+        let _ = self.requests.send((Event::Request(request, reply), bytes));
+        Ok(answer)
+    }
+}
 
 /// The coordinator of one term.
 struct Running {
@@ -32,9 +62,7 @@ impl Node {
     /// # Errors
     /// If this node does not lead, or stops to lead before the answer.
     pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
-        let (reply, answer) = oneshot::channel();
-        // If the task has ended, the reply is dropped.
-        let _ = self.group.coordinator.send(Event::Request(request, reply));
+        let answer = self.group.coordinator.push(request)?;
         let response = answer.await.map_err(|_| ReadError::NotLeader { leader: None })?;
         if response.makes_the_member_join() {
             // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
@@ -51,7 +79,7 @@ impl Node {
 }
 
 /// The caller drops this future when the node stops.
-pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Event<Reply>>) {
+pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
     let (mut running, mut tick_at) = (None::<Running>, clock::now());
     loop {
         let is_idle = running.as_ref().is_none_or(|running| running.coordinator.is_idle());
@@ -62,7 +90,7 @@ pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Event<Reply>>
         let event = select! {
             Some(proposed) = async { running.as_mut()?.proposals.next().await } => proposed,
             () = tick => Event::Tick,
-            Some(request) = requests.recv() => request,
+            Some((request, _)) = requests.recv() => request,
         };
         if matches!(event, Event::Tick) {
             tick_at = clock::now() + TICK;
@@ -119,4 +147,18 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
         }
     };
     Event::Proposed { group, result }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_count_while_they_wait_even_if_their_callers_have_left() {
+        let (queue, mut received) = Queue::new();
+        let push = || queue.push(Request::waits_for_joins(&"g".repeat(30_000))).is_ok();
+        assert_eq!((0..1000).filter(|_| push()).count(), 274);
+        drop(received.try_recv());
+        assert!(push());
+    }
 }

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
 /// For the request of a member. A dropped reply means that this node does not coordinate.
 pub(crate) type Reply = tokio::sync::oneshot::Sender<seedlog_groups::Response>;
@@ -47,7 +47,7 @@ pub(crate) struct Group {
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
     pub forwarder: Forwarder,
-    pub coordinator: mpsc::UnboundedSender<seedlog_groups::Event<Reply>>,
+    pub coordinator: crate::coordinator::Queue,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
     pub queue: Queue,

@@ -40,7 +40,7 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use tokio::sync::{Mutex, Semaphore, mpsc};
+use tokio::sync::{Mutex, Semaphore};
 
 impl Node {
     /// Opens the log in `group_dir` and starts Raft. If the log is empty and `config.bootstrap` is set, the node
@@ -133,7 +133,7 @@ impl Node {
             ended_calls,
             config,
         };
-        let (coordinator, group_requests) = mpsc::unbounded_channel();
+        let (coordinator, group_requests) = coordinator::Queue::new();
         let node = Node {
             group: Arc::new(Group {
                 process,
