@@ -75,6 +75,7 @@ impl Endpoints {
     fn guarded(&self) -> Services {
         Services::new()
             .guarded_by(guard(self.acl.clone()))
+            .with_single_requests(|path| path.starts_with("/log.v1.") && path != "/log.v1.Log/ProduceStream")
             .without_memory(|error| ApiError::NotReady { what: error.to_string() }.into())
     }
 

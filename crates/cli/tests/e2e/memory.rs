@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use seedlog_api::v1::{ConsumeRequest, ProduceRequest, ProduceResponse, Record, log_client::LogClient};
 use seedlog_api::v1::{SetTopicRequest, admin_client::AdminClient};
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use tokio::task::JoinSet;
 
@@ -92,19 +92,17 @@ async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_grpc_call_with_a_whole_message_and_no_end_loses_its_memory_too() {
+async fn a_call_with_one_message_does_not_hold_it_until_the_end_of_the_request() {
     let small = Small::start();
     let mut client = tonic::client::Grpc::new(seedlog_runtime::rpc::channel(&small.node.rpc).unwrap());
-    let record = Some(Record { value: vec![b'x'; 8_000_000].into(), ..Record::default() });
-    let endless = stream::iter([ProduceRequest { record, ..ProduceRequest::default() }]).chain(stream::pending());
-    let _held = tokio::spawn(async move {
+    for (offset, bytes) in [(0, 1), (1, 1_000_000)] {
+        let record = Some(Record { value: vec![b'x'; bytes].into(), ..Record::default() });
+        let endless = stream::iter([ProduceRequest { record, ..ProduceRequest::default() }]).chain(stream::pending());
         client.ready().await.unwrap();
         let (path, codec) = ("/log.v1.Log/Produce".parse().unwrap(), tonic_prost::ProstCodec::default());
-        client.client_streaming::<_, _, ProduceResponse, _>(tonic::Request::new(endless), path, codec).await
-    });
-    small.holds_after(16e6, "request_memory_bytes");
-    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
-    small.holds_after(1.0, "memory_connections_total");
+        let call = client.client_streaming::<_, _, ProduceResponse, _>(tonic::Request::new(endless), path, codec);
+        assert_eq!(seedlog_runtime::clock::timeout(SOON, call).await.unwrap().unwrap().get_ref().offset, offset);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -190,7 +188,12 @@ fn tiny_frames_count_on_the_http_port_too() {
     let small = Small::start();
     // `:method: POST`, `:scheme: http`, `:path: /` and `:authority`, in HPACK.
     let head = frame(1, 4, 1, &[&[0x83, 0x86, 0x84, 1, 9][..], b"localhost"].concat());
-    let _held = hold(&small.node.http, 100, &[PREFACE, &head, &frame(0, 0, 1, b" ").repeat(8000)].concat());
+    let (data, ping) = (frame(0, 0, 1, b" ").repeat(8000), frame(6, 0, 0, b"~~~~~~~~"));
+    let held = hold(&small.node.http, 100, &[PREFACE, &head, &data, &ping].concat());
+    for socket in &held {
+        // The node has read all frames when it answers the ping, or it closes the connection.
+        _ = BufReader::new(socket).skip_until(b'~');
+    }
     small.holds_after(50.0, "memory_connections_total");
     assert!(sample(small.node.pid()).peak < 140.0, "only the measured memory has limited the frames");
 }

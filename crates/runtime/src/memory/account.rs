@@ -20,6 +20,9 @@ const STRANGERS_PARTS: usize = 8;
 /// A closed connection frees its memory within this time.
 const CLOSING_MAX: Duration = Duration::from_millis(500);
 
+#[cfg(not(madsim))]
+const MEASURE_EVERY: Duration = Duration::from_millis(10);
+
 /// The kind of caller at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
@@ -33,9 +36,12 @@ pub enum Rank {
 
 /// The accounts of all connections of the process.
 pub fn accounts() -> &'static Accounts {
-    static ALL: LazyLock<Accounts> = LazyLock::new(|| Accounts {
-        excess: Excess::new(Budget::current()),
-        ..Accounts::new(Budget::current().charged_bytes())
+    static ALL: LazyLock<Accounts> = LazyLock::new(|| {
+        #[cfg(not(madsim))]
+        if let Err(error) = std::thread::Builder::new().name("memory".into()).spawn(|| ALL.measure_for_ever()) {
+            tracing::warn!("cannot start the thread that measures the memory: {error}");
+        }
+        Accounts { excess: Excess::new(Budget::current()), ..Accounts::new(Budget::current().charged_bytes()) }
     });
     &ALL
 }
@@ -127,6 +133,20 @@ impl Accounts {
     pub fn limit_connections(&self, max: usize) -> u64 {
         let mut open = lock(&self.open);
         if open.len() <= max { 0 } else { self.evict(&mut open, max, |_| 1) }
+    }
+
+    /// Calls can also grow without a new charge, for example when many of them wake up together. They then keep all
+    /// threads of the runtime busy, so this work has a thread of its own.
+    #[cfg(not(madsim))]
+    #[allow(clippy::disallowed_methods, reason = "this thread runs no tasks")]
+    fn measure_for_ever(&self) {
+        loop {
+            let has_many_calls = self.bytes() > self.bytes_max / 32;
+            if has_many_calls {
+                self.limit_bytes(self.bytes_max);
+            }
+            std::thread::sleep(if has_many_calls { MEASURE_EVERY } else { 10 * MEASURE_EVERY });
+        }
     }
 
     /// `charged` bytes have just been added.

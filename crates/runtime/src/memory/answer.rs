@@ -14,6 +14,8 @@ pub struct Answer<B> {
     call: Charge,
     /// `None` if the body keeps no buffer.
     buffer_bytes: Option<usize>,
+    /// The bytes that the body has already. HTTP/2 asks for no frame while the client's window is closed.
+    waiting: Charge,
 }
 
 /// The bytes of a frame, which the connection drops when it has sent them.
@@ -34,10 +36,11 @@ impl AsRef<[u8]> for Unsent {
     }
 }
 
-impl<B> Answer<B> {
+impl<B: Body> Answer<B> {
     /// `call` ends with the answer. tonic keeps a buffer as large as the largest message of a gRPC answer.
     pub fn new(body: B, call: Charge, is_grpc: bool) -> Answer<B> {
-        Answer { body: Some(body), call, buffer_bytes: is_grpc.then_some(0) }
+        let waiting = call.account().charge(body.size_hint().lower() as usize);
+        Answer { body: Some(body), call, buffer_bytes: is_grpc.then_some(0), waiting }
     }
 }
 
@@ -46,7 +49,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
     type Error = B::Error;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Answer { body, call, buffer_bytes } = self.get_mut();
+        let Answer { body, call, buffer_bytes, waiting } = self.get_mut();
         let open = body.as_mut().filter(|_| !call.account().is_closed());
         let frame = open.map_or(Poll::Pending, |body| Pin::new(body).poll_frame(context));
         // Further frames would not count. The connection drops this answer only after the steps of many other tasks.
@@ -56,6 +59,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
         }
         let frame = ready!(frame);
         let counted = |bytes: Bytes| {
+            waiting.set(waiting.bytes().saturating_sub(bytes.len()));
             if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {
                 call.set(call.bytes() + bytes.len() - std::mem::replace(largest, bytes.len()));
             }

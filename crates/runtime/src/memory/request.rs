@@ -37,6 +37,9 @@ struct Messages {
     /// tonic keeps a buffer as large as the largest message.
     buffer: Charge,
     refuse: fn(NoMemory) -> Status,
+    /// The body ends with its first message. Otherwise tonic would hold the decoded message, which nothing counts,
+    /// for as long as the client withholds the end.
+    is_single: bool,
 }
 
 impl Request {
@@ -51,10 +54,11 @@ impl Request {
         account: &Account,
         first: &Arc<FirstReservation>,
         refuse: fn(NoMemory) -> Status,
+        is_single: bool,
     ) -> Request {
         let (framing, first, buffer) = (Framing::default(), Arc::downgrade(first), account.charge(0));
-        self.grpc =
-            Some(Messages { framing, rest: Bytes::new(), waiting: None, reservation: None, first, buffer, refuse });
+        let (rest, waiting, reservation) = (Bytes::new(), None, None);
+        self.grpc = Some(Messages { framing, rest, waiting, reservation, first, buffer, refuse, is_single });
         self
     }
 }
@@ -71,6 +75,9 @@ impl Body for Request {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Request { body, transport, is_behind, grpc } = self.get_mut();
+        if grpc.as_ref().is_some_and(|messages| messages.is_single && messages.framing.has_passed_one) {
+            return Poll::Ready(None);
+        }
         loop {
             if let Some(messages) = grpc
                 && let Some(part) = ready!(messages.poll_part(context))?
@@ -81,9 +88,6 @@ impl Body for Request {
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
             transport.read(data.map(Bytes::len), *is_behind, data.is_some());
             *is_behind = data.is_some();
-            if let Some(messages) = grpc.as_ref().filter(|_| data.is_none() && frame.is_ready()) {
-                messages.ended();
-            }
             match (&mut *grpc, data) {
                 (Some(messages), Some(data)) => messages.rest = data.clone(),
                 _ => return frame,
@@ -101,11 +105,6 @@ impl Body for Request {
 }
 
 impl Messages {
-    /// Notes the end of the request.
-    fn ended(&self) {
-        self.first.upgrade().iter().filter_map(|first| first.get()).for_each(|first| first.arrived());
-    }
-
     /// The next bytes for the decoder. `None` if more must arrive first.
     fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         if !self.framing.is_in_large() {
@@ -125,10 +124,7 @@ impl Messages {
         let part = self.rest.split_to(self.framing.advance(&self.rest));
         let mut buffered = 2 * part.len();
         if let Some(reservation) = self.reservation.as_ref().filter(|_| !self.framing.is_in_large()) {
-            // The handler of a call with one request begins only at the end of the body, which the client may withhold.
-            if self.first.strong_count() == 0 {
-                reservation.arrived();
-            }
+            reservation.arrived();
             buffered = self.framing.length();
         }
         self.buffer.set(self.buffer.bytes().max(buffered));
@@ -162,6 +158,7 @@ struct Framing {
     head_bytes: usize,
     /// How many bytes of the current message have not passed.
     missing: usize,
+    has_passed_one: bool,
 }
 
 impl Framing {
@@ -176,20 +173,20 @@ impl Framing {
         self.missing > 0 && (RESERVED_FROM_BYTES..=MESSAGE_BYTES_MAX).contains(&self.length())
     }
 
-    /// Passes over `bytes`, but stops after the head and at the end of a large message. Returns the passed length.
+    /// Passes over `bytes`, but stops after the head and at the end of a large message, and at the end of the first
+    /// message. Returns the passed length.
     fn advance(&mut self, bytes: &[u8]) -> usize {
-        let (was_in_large, mut at) = (self.is_in_large(), 0);
-        while at < bytes.len() && self.is_in_large() == was_in_large {
+        let (before, mut at) = ((self.is_in_large(), self.has_passed_one), 0);
+        while at < bytes.len() && (self.is_in_large(), self.has_passed_one) == before {
             if self.missing > 0 {
                 let passed = self.missing.min(bytes.len() - at);
                 (at, self.missing) = (at + passed, self.missing - passed);
-                continue;
+            } else {
+                self.head[self.head_bytes] = bytes[at];
+                (at, self.head_bytes) = (at + 1, (self.head_bytes + 1) % HEAD_BYTES);
+                self.missing = if self.head_bytes == 0 { self.length() } else { 0 };
             }
-            self.head[self.head_bytes] = bytes[at];
-            (at, self.head_bytes) = (at + 1, (self.head_bytes + 1) % HEAD_BYTES);
-            if self.head_bytes == 0 {
-                self.missing = self.length();
-            }
+            self.has_passed_one |= (self.missing, self.head_bytes) == (0, 0);
         }
         at
     }

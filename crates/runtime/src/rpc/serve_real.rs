@@ -57,6 +57,7 @@ pub struct Services {
     kafka: Option<Kafka>,
     no_memory: Option<fn(NoMemory) -> Status>,
     on_undecodable: Option<OnUndecodable>,
+    has_one_request: Option<fn(&str) -> bool>,
 }
 
 impl fmt::Debug for Services {
@@ -92,6 +93,13 @@ impl Services {
     #[must_use]
     pub fn without_memory(self, refuse: fn(NoMemory) -> Status) -> Services {
         Services { no_memory: Some(refuse), ..self }
+    }
+
+    /// `has_one_request` tells by its path whether a method takes one message. Such a call begins when this message has
+    /// arrived, even if the client withholds the end of its request.
+    #[must_use]
+    pub fn with_single_requests(self, has_one_request: fn(&str) -> bool) -> Services {
+        Services { has_one_request: Some(has_one_request), ..self }
     }
 
     /// Tells `on_undecodable` about the services that are added from now on.
@@ -171,7 +179,8 @@ impl Service<Request<Body>> for Current {
             None if rank == Rank::Node => return services.routes.clone().call(request).boxed(),
             None => {
                 let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
-                let messages = |body| counted(body).of_messages(&account, &reservation, refuse);
+                let is_single = services.has_one_request.is_some_and(|has_one| has_one(request.uri().path()));
+                let messages = |body| counted(body).of_messages(&account, &reservation, refuse, is_single);
                 services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
             }
         };

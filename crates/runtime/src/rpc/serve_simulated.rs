@@ -82,6 +82,12 @@ impl Services {
         self
     }
 
+    /// The simulation passes whole requests.
+    #[must_use]
+    pub fn with_single_requests(self, _: fn(&str) -> bool) -> Services {
+        self
+    }
+
     /// Adds a generated server, such as `LogServer::new(..)`.
     #[allow(clippy::should_implement_trait)]
     pub fn add<S>(mut self, service: S) -> Services

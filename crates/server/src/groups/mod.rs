@@ -139,9 +139,9 @@ impl Service {
             Some(name) => {
                 let topic = self.open(Action::Consume, name)?.confirmed(None).await?.id();
                 let partitions = self.monitor().groups().1.get(topic).map(|topic| topic.partitions.to_vec());
-                group
-                    .commit(Committer::NonMember, partitions.into_iter().flatten().map(|id| (id, None)).collect())
-                    .await
+                let partitions = partitions.unwrap_or_default();
+                let _counted = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
+                group.commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect()).await
             }
             None => group.delete().await,
         };
@@ -151,6 +151,8 @@ impl Service {
     }
 }
 
+/// The memory that the removal of one offset takes until the log has it.
+const REMOVAL_BYTES: usize = 64;
 /// No member has a longer id.
 const MEMBER_ID_BYTES_MAX: usize = 256;
 

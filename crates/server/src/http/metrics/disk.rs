@@ -8,7 +8,17 @@ use std::time::Duration;
 /// How long a scrape waits for the file system.
 const POLL_MAX: Duration = Duration::from_secs(1);
 
-pub async fn add(page: &mut Page, node: &Monitor) {
+/// `None` if the disk does not answer soon.
+pub async fn measure(node: &Monitor) -> Option<DiskUse> {
+    // A stalled disk may not answer, and each look would wait on a thread of its own.
+    if is_stalled(node) { None } else { clock::timeout(POLL_MAX, node.disk_use()).await.ok()?.ok() }
+}
+
+fn is_stalled(node: &Monitor) -> bool {
+    matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }))
+}
+
+pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     let live_bytes = node.live_bytes();
     page.bytes("live", "The size of the records that all topics have now. An estimate after a trim", live_bytes);
     let help = "On the leader: dead bytes that it cannot free by itself";
@@ -19,10 +29,8 @@ pub async fn add(page: &mut Page, node: &Monitor) {
     page.gauge("extents", "Stretches of relocated records. At 25,000, relocation ends", extents as u64);
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
-    let is_stalled = matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }));
-    page.flag("disk_stalled", "Whether the disk has not finished a write for some seconds", is_stalled);
-    // A stalled disk may not answer, and each look would wait on a thread of its own.
-    if !is_stalled && let Ok(Ok(disk)) = clock::timeout(POLL_MAX, node.disk_use()).await {
+    page.flag("disk_stalled", "Whether the disk has not finished a write for some seconds", is_stalled(node));
+    if let Some(disk) = disk {
         let help = "The rest of the store files: deleted records, commands, refused batches and pre-written space";
         page.bytes("dead", help, disk.bytes.saturating_sub(live_bytes));
         add_disk_use(page, disk);

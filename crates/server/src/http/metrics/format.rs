@@ -19,8 +19,10 @@ impl Page {
     /// The page in the format that the client prefers.
     pub fn response(self, headers: &HeaderMap) -> Response {
         let format = Format::preferred(headers);
-        ([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], format.encode(&self))
-            .into_response()
+        let mut text = format.encode(&self);
+        // The connection counts the length of an answer, and not its capacity.
+        text.shrink_to_fit();
+        ([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], text).into_response()
     }
 }
 

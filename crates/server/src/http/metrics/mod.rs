@@ -32,14 +32,15 @@ pub use topics::of_partitions;
 /// The metrics of a node that serves.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     let node = service.monitor();
+    // Nothing counts the memory of a page, so a scrape waits before it builds one.
+    let disk = disk::measure(node).await;
     let mut page = Page::new();
     connections::add(&mut page);
     page.flag("ready", READY, health::not_ready(service).is_empty());
     raft::add(&mut page, service);
     raft::add_gossip(&mut page, &service.gossip_view());
     calls::add(&mut page, service);
-    disk::add(&mut page, node).await;
-    // These series can be many, so no scrape holds them while waiting for the disk.
+    disk::add(&mut page, node, disk);
     topics::add(&mut page, service);
     groups::add(&mut page, service);
     repair::add_live(&mut page, node);
