@@ -8,6 +8,8 @@ const ANNOTATION: &str = "seedlog/service-per-pod";
 const POD: &str = "{pod}";
 /// More pods than any cluster has: a wrong number must not use up the memory.
 const PODS_MAX: u64 = 1000;
+/// Kubernetes allows no longer name. Refusals repeat the name.
+const NAME_BYTES_MAX: usize = 253;
 /// The services of all pods together, as JSON.
 const SERVICES_BYTES_MAX: u64 = 1 << 20;
 /// The JSON values of a request or an answer. Each takes up to 700 bytes of memory.
@@ -19,6 +21,8 @@ pub enum BadRequest {
     NoJson(#[from] serde_json::Error),
     #[error("the request has no {0}")]
     Missing(&'static str),
+    #[error("the name has {bytes} bytes, the limit is {NAME_BYTES_MAX}")]
+    LongName { bytes: usize },
     #[error("the annotation {ANNOTATION} of {name} must be a Service as JSON, with {POD} in its name: {why}")]
     Annotation { name: String, why: String },
     #[error("{name} has {pods} pods, and at most {PODS_MAX} get services")]
@@ -39,6 +43,9 @@ pub fn check_values(json: &[u8], copies: u64) -> Result<(), BadRequest> {
 pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     let object = &request["object"];
     let name = object["metadata"]["name"].as_str().ok_or(BadRequest::Missing("object.metadata.name"))?;
+    if name.len() > NAME_BYTES_MAX {
+        return Err(BadRequest::LongName { bytes: name.len() });
+    }
     let template = object["metadata"]["annotations"][ANNOTATION].as_str();
     let template = template.ok_or(BadRequest::Missing("annotation seedlog/service-per-pod"))?;
     let number = |value: &Value, default| value.as_u64().unwrap_or(default);
@@ -89,6 +96,13 @@ mod tests {
         });
         let metadata = json!({ "name": "log", "annotations": { ANNOTATION: service.to_string() } });
         json!({ "object": { "metadata": metadata, "spec": { "replicas": replicas } } })
+    }
+
+    #[test]
+    fn a_refusal_does_not_repeat_a_long_name() {
+        let mut request = request(2000);
+        request["object"]["metadata"]["name"] = "x".repeat(254).into();
+        assert_eq!(sync(&request).unwrap_err().to_string(), "the name has 254 bytes, the limit is 253");
     }
 
     #[test]
