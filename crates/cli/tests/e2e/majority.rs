@@ -86,6 +86,8 @@ fn without_a_majority_no_node_is_ready_and_each_answer_names_the_missing_voters(
         assert!(said.contains("1 of 3 voters reachable: "), "{said}");
         let status = status_of(&cluster, left, cluster.text(left, "name"));
         assert!(status["not_ready"].as_str().unwrap().starts_with("1 of 3 voters reachable: "), "{status}");
+        let transfer = run(&["cluster", "transfer-leader", cluster.text(leader, "name"), "--addr", rpc], b"");
+        assert_eq!(transfer.status.code(), Some(1), "the last leader does not lead: {transfer:?}");
         if let Some(end) = signals.get(1) {
             lost.iter().for_each(|number| signal(end, &cluster.pid(*number)));
             (0..3).for_each(|number| _ = readyz(cluster.text(number, "http_addr"), 200));

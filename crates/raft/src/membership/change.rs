@@ -97,14 +97,13 @@ impl Membership {
         let mut tried = None;
         loop {
             let leading = self.node.next_leader(tried.as_ref(), deadline).await;
-            let done = match (&leading, &change) {
-                (Leading::ThisNode, _) => self.change_here(change.clone()).await,
-                (Leading::OtherNode(leader), Change::Transfer(to)) if leader.node_id == *to => Ok(()),
-                (Leading::OtherNode(leader), _) => {
+            let done = match &leading {
+                Leading::ThisNode => self.change_here(change.clone()).await,
+                Leading::OtherNode(leader) => {
                     self.node.peers().change(leader, change.clone()).await.map_err(ChangeError::from_failure)
                 }
                 // There was no leader in time, or this node has stopped.
-                (Leading::Unknown, _) => return Err(ChangeError::NotLeader { leader: None }),
+                Leading::Unknown => return Err(ChangeError::NotLeader { leader: None }),
             };
             match done {
                 Err(ChangeError::NotLeader { .. }) if clock::now() < deadline => tried = Some(leading),
@@ -210,7 +209,8 @@ impl Membership {
             return Err(ChangeError::NotLeader { leader: None });
         }
         if to == Some(me) {
-            return Ok(());
+            // A leader that is cut off does not know its successor.
+            return self.node.read_log_id_here().await.map(drop).map_err(super::level::not_read);
         }
         let to = self.successor(&status, to).await?;
         self.node.group.transfer_term.fetch_max(status.term, Ordering::Relaxed);

@@ -171,8 +171,8 @@ impl Node {
     }
 }
 
-/// The leader could not confirm the cluster's level, so nothing was changed.
-fn not_read(error: ReadError) -> ChangeError {
+/// No majority has confirmed the leader, so nothing was changed.
+pub(super) fn not_read(error: ReadError) -> ChangeError {
     match error {
         ReadError::Stopped(reason) => ChangeError::Stopped(reason),
         _ => ChangeError::NotLeader { leader: None },
