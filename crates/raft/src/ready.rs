@@ -50,7 +50,8 @@ pub enum Unready {
     ReplicationStuck { stuck: Vec<String> },
     #[error("no leader")]
     NoLeader,
-    /// The node has not applied all entries that were committed before this term.
+    /// The node has not applied all entries that were committed before this term, or it follows the leader so late that
+    /// its reads fail.
     #[error("this node has not applied all committed entries yet")]
     CatchingUp,
 }
@@ -175,9 +176,11 @@ impl Monitor {
         if leader.as_ref().is_some_and(|last| self.node.peers().contact().is_unreachable(last.leader)) {
             return Some(Unready::LeaderUnreachable);
         }
+        let (contact, longest) = (self.node.peers().contact(), self.node.config().leader_wait_max);
+        let is_behind = |index| !leads && contact.is_behind(Some(index), longest);
         match (leads || leader.is_some(), applied) {
             (false, _) => Some(Unready::NoLeader),
-            (true, Some(last)) if last.term == seen.current_term => None,
+            (true, Some(last)) if last.term == seen.current_term && !is_behind(last.index) => None,
             (true, _) => Some(Unready::CatchingUp),
         }
     }

@@ -22,10 +22,10 @@ impl Service {
         self.explained(read(error, name_or_default(topic)))
     }
 
-    /// Says why there is no leader, if this state probably lasts.
+    /// Says why the node is not ready, if it knows more than that there is no leader.
     fn explained(&self, error: ApiError) -> ApiError {
         let is_open = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
-        let why = self.monitor().why_not_ready().filter(|why| is_open && why.is_lasting());
+        let why = self.monitor().why_not_ready().filter(|why| is_open && *why != seedlog_raft::Unready::NoLeader);
         why.map_or(error, |why| ApiError::NotReady { what: why.to_string() })
     }
 

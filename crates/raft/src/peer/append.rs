@@ -94,8 +94,13 @@ fn accept(
                             Err(Status::failed_precondition(reason))
                         }
                     });
-                    request
-                        .inspect(|request| node.peers().contact().note_leader(request.vote, missing, stuck, ahead_ms))
+                    request.inspect(|request| {
+                        let (contact, applied) =
+                            (node.peers().contact(), node.progress().now().last.map(|it| it.index));
+                        contact.note_leader(request.vote, missing, stuck, ahead_ms);
+                        let committed = request.leader_commit.map(|it| it.index);
+                        contact.note_committed(committed, applied, node.config().leader_wait_max);
+                    })
                 }
                 Err(status) => Err(status),
             };

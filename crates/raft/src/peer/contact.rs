@@ -1,5 +1,6 @@
 //! Remembers when this node last heard from each other node, on its monotonic clock.
 
+use super::behind::Behind;
 use crate::types::Vote;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
@@ -24,6 +25,7 @@ struct Inner {
     /// The followers whose last answer said that their disk is full.
     full: BTreeMap<u64, NoSpace>,
     hints: LeaderHints,
+    behind: Behind,
 }
 
 /// What this node tells its followers while it leads.
@@ -54,9 +56,8 @@ pub struct FromLeader {
 
 impl Contact {
     pub fn new() -> Contact {
-        let (answers, hints) = (BTreeMap::new(), LeaderHints::default());
-        let inner =
-            Inner { since: clock::now(), answers, leader: None, unreachable: None, full: BTreeMap::new(), hints };
+        let (answers, full, hints, behind) = Default::default();
+        let inner = Inner { since: clock::now(), answers, leader: None, unreachable: None, full, hints, behind };
         Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -93,6 +94,15 @@ impl Contact {
     /// The last request of the newest leader, if it is not older than `longest`.
     pub fn leader(&self, longest: Duration) -> Option<FromLeader> {
         self.lock().leader.clone().filter(|last| last.at.elapsed() <= longest)
+    }
+
+    /// See [`Behind::note`].
+    pub fn note_committed(&self, committed: Option<u64>, applied: Option<u64>, longest: Duration) {
+        self.lock().behind.note(committed, applied, clock::now(), longest);
+    }
+
+    pub fn is_behind(&self, applied: Option<u64>, longest: Duration) -> bool {
+        self.lock().behind.is_behind(applied, clock::now(), longest)
     }
 
     pub fn set_unreachable(&self, leader: Option<Vote>) {

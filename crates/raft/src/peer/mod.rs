@@ -17,6 +17,7 @@ pub mod addresses;
 mod append;
 mod append_requests;
 mod append_window;
+pub mod behind;
 pub mod budget;
 mod clocks;
 pub mod contact;

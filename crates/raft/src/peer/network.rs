@@ -167,6 +167,12 @@ impl Peers {
     pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
         let mut client = self.client(node_id, known)?;
         match with_timeout(self.patience, client.ping(v1::PingRequest { route: self.route(node_id) })).await {
+            // A connection keeps its certificate. The next one may show a corrected file.
+            Err(status) if status.code() == Code::PermissionDenied => {
+                self.clients.lock().expect("no holder panics").remove(&node_id);
+                self.group_clients.lock().expect("no holder panics").clear();
+                Err(status)
+            }
             // A node of an older version has answered, too.
             Err(status) if status.code() != Code::Unimplemented => Err(status),
             _ => Ok(()),

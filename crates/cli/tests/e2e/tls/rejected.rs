@@ -44,4 +44,5 @@ fn a_certificate_that_is_expired_at_the_start_is_logged() {
         within(SOON, || shown().contains("EXPIRED").then_some(()));
     });
     within(SOON, || node.stderr().contains("the server certificate expired at").then_some(()));
+    within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_EXPIRED").then_some(()));
 }
