@@ -97,12 +97,15 @@ fn verdict(members: &[Member]) -> (bool, String) {
     let unready = members.iter().filter(|member| !member.is_ready() && !member.is_only_out_of_reach());
     let is_foreign = |id: &String| !id.is_empty() && members.first().is_some_and(|own| own.listed.cluster_id != *id);
     let foreign = others.iter().filter(|other| other.is_alive() && is_foreign(&other.listed.cluster_id));
+    let has_no_entry = |other: &&&Member| other.own.as_ref().is_ok_and(|own| own.last_index == 0);
+    let unadded = others.iter().filter(has_no_entry).filter(|other| !is_foreign(&other.listed.cluster_id));
     let of_ready = members.iter().filter(|member| member.is_ready()).flat_map(|member| {
         member.own.iter().flat_map(|own| &own.problems).map(|problem| format!(" {}: {problem}.", member.shown()))
     });
     let problems: String = unready
         .map(|member| format!(" {}: {}.", member.shown(), member.state()))
         .chain(of_ready)
+        .chain(unadded.map(|other| format!(" {} waits to be added; the leader's log says why.", other.shown())))
         .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
         .collect();
     if leader.is_some() && problems.is_empty() {
@@ -212,7 +215,7 @@ impl Member {
         self.role != NON_MEMBER
     }
 
-    fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         self.own.as_ref().is_ok_and(|own| own.not_ready.is_empty())
     }
 

@@ -1,8 +1,9 @@
 //! A node that cannot serve says so, and a node whose name does not resolve is not down.
 
-use crate::cluster::within;
-use crate::node::{SOON, must, run, text};
+use crate::cluster::{free_ports, within};
+use crate::node::{SOON, must, run, seedlog, text};
 use crate::preloaded::Preloaded;
+use crate::process::Process;
 
 #[test]
 fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
@@ -32,4 +33,23 @@ fn nodes_whose_names_do_not_resolve_form_a_cluster_and_status_says_that_it_works
     let status =
         within(SOON, || Some(run(&["status", "--addr", &follower.rpc], b"")).filter(|run| run.status.success()));
     assert!(text(&status.stdout).contains("2 alive and not reachable from here"), "{status:?}");
+}
+
+#[test]
+fn a_founder_that_reaches_no_other_founder_takes_no_records() {
+    let ports = [(); 3].map(|()| free_ports().0);
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let gossip = ports.map(|port| format!("127.0.0.1:{}", port + 1));
+    let _nodes = [0, 1, 2].map(|at| {
+        let mut agent = seedlog(&["agent", "--http-addr=none", "--bootstrap-expect=n0,n1,n2", "--data-dir"]);
+        agent.arg(dirs[at].path()).args(["--bind-addr", &gossip[at], "--start-join-addrs", &gossip.join(",")]);
+        // The nodes listen on 127.0.0.1, so gossip passes and calls at this host are refused.
+        agent.args(["--advertise-host=127.0.0.2", "--advertise-ip=127.0.0.1"]);
+        Process::start("founder", agent.args([format!("--node-name=n{at}"), format!("--rpc-port={}", ports[at])]))
+    });
+    within(SOON, || {
+        let produced = run(&["produce", "--timeout=1s", "--addr", &format!("127.0.0.1:{}", ports[0])], b"a\n");
+        assert!(!produced.status.success());
+        text(&produced.stderr).contains("waits until n1, n2 of --bootstrap-expect vote").then_some(())
+    });
 }
