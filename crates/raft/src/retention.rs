@@ -62,7 +62,12 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     let shortest = limited(node).1.iter().map(|it| it.retention.age_ms_max).filter(|limit| *limit > 0).min();
     let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(group_retention_ms(node)));
     let ran = uncounted.since.elapsed();
-    if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
+    if ran < every {
+        return;
+    }
+    if shortest.is_none() && node.monitor().is_disk_full() {
+        // This time never counts. Otherwise a new limit would delete records that the log has shown as younger.
+        uncounted.since = clock::now();
         return;
     }
     let command = Command::CountTime { term: uncounted.term, ms: ran.as_millis() as u64 };

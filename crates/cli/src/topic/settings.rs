@@ -187,10 +187,12 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms + UNCOUNTED_MS_MAX };
     let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));
     let by_age = shorter.map(|ms| format!("the records older than {} (at most {records})", Age(ms)));
-    let above = |max| topic.partitions.iter().map(|partition| partition.bytes.saturating_sub(max)).sum::<u64>();
+    // The leader trims at the ends of segments, and leaves at least half of the limit.
+    let above =
+        |max: u64| topic.partitions.iter().filter(|it| it.bytes > max).map(|it| it.bytes - max / 2).sum::<u64>();
     let excess =
         change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max).map_or(0, above);
-    let by_size = (excess > 0).then(|| format!("the oldest records, about {excess} bytes"));
+    let by_size = (excess > 0).then(|| format!("the oldest records, up to about {excess} bytes"));
     let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
     (records > 0 && !both.is_empty()).then(|| both.join(" and "))
 }
@@ -198,6 +200,14 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_size_limit_names_the_most_that_it_deletes() {
+        let partition = |bytes| seedlog_client::Partition { next_offset: 1, bytes, ..Default::default() };
+        let topic = Topic { partitions: vec![partition(101), partition(100)], ..Topic::default() };
+        let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(100), ..Default::default() }, 0);
+        assert_eq!(asked.unwrap(), "the oldest records, up to about 51 bytes");
+    }
 
     #[test]
     fn an_age_limit_asks_if_the_log_has_counted_so_long_or_may_have_by_now() {

@@ -148,7 +148,7 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     for (args, question) in [
         (&["topic", "trim", "default", "1"][..], "delete 1 record, about "),
         (&["topic", "set", "default", "--max-age", "1h"], "delete the records older than 1h (at most "),
-        (&["topic", "set", "default", "--max-bytes", "1"], "delete the oldest records, about "),
+        (&["topic", "set", "default", "--max-bytes", "1"], "delete the oldest records, up to about "),
     ] {
         let (code, shown) = typed(args, "n\n");
         assert!(code == Some(1) && shown.contains(question), "{args:?}: {code:?} {shown}");
