@@ -68,6 +68,10 @@ class LogError(Exception):
         return self.reason in self.PASSING or self.maybe_written
 
 
+class OtherHistory(Exception):
+    """The log no longer has the record that a tail read last, as after a return to an earlier copy of its disks."""
+
+
 def arguments() -> list[str]:
     """The arguments of this program. --tls-ca, --tls-cert and --tls-key are taken out: they replace the environment
     variables that `credentials` reads."""
@@ -152,12 +156,15 @@ class Log:
 
     def tail(self, topic: str, partition: int, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
-        node."""
+        node. Raises OtherHistory if that node has another record at the last offset."""
         request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=1000)
-        failing_since = None
+        failing_since = record = None
         while True:
             try:
-                for answer in self._stub(next(self._servers)).ConsumeStream(request, metadata=self._cluster):
+                stub = self._stub(next(self._servers))
+                if record:
+                    self._compare(stub, request, record)
+                for answer in stub.ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
                     # With the id, the tail never continues in a new topic of the same name.
                     request.topic_id = answer.topic_id
@@ -171,6 +178,19 @@ class Log:
                     raise error from None
             time.sleep(PAUSE_SECONDS)
             self._find_servers()
+
+    def _compare(self, stub, tail: pb.ConsumeRequest, last: pb.Record) -> None:
+        request = pb.ConsumeRequest(topic=tail.topic, topic_id=tail.topic_id, partition=tail.partition)
+        request.offset = last.offset
+        try:
+            is_same = stub.Consume(request, TRY_SECONDS, self._cluster).record == last
+        except grpc.RpcError as failed:
+            if (error := LogError(failed)).reason != "OFFSET_OUT_OF_RANGE":
+                raise
+            # A trimmed record cannot be compared.
+            is_same = last.offset < int(error.facts["first"])
+        if not is_same:
+            raise OtherHistory(f"the log no longer has the record that was read at offset {last.offset}")
 
     def close(self) -> None:
         for channel in self._channels.values():

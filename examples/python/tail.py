@@ -5,22 +5,17 @@
 
 import sys
 
-from seedlog import Log, LogError, arguments
+from seedlog import Log, LogError, OtherHistory, arguments
 
 
 def main(addresses: str, topic: str, partition: str = "0", offset: str = "0") -> None:
     log = Log(*addresses.split(","))
-    start = int(offset)
-    while True:
-        try:
-            for record in log.tail(topic, int(partition), start):
-                print(f"{record.offset}: {record.value.decode(errors='replace')}", flush=True)
-                start = record.offset + 1
-        except LogError as error:
-            # The record was trimmed before it could be read. Continue with the first one that is left.
-            if error.reason != "OFFSET_OUT_OF_RANGE" or int(error.facts["first"]) <= start:
-                sys.exit(str(error))
-            start = int(error.facts["first"])
+    try:
+        for record in log.tail(topic, int(partition), int(offset)):
+            print(f"{record.offset}: {record.value.decode(errors='replace')}", flush=True)
+    except (LogError, OtherHistory) as error:
+        # For example, the next record was trimmed. The message names the first offset that is left.
+        sys.exit(str(error))
 
 
 if __name__ == "__main__":

@@ -35,8 +35,8 @@ Exit codes:
      `status`: a problem
   2  wrong usage; `node verify`: the directory was not checked
   3  `produce`: some records were sent but not answered, so they may or may not be in the log
-  130  Ctrl-C ended the command; `dev`, `agent`, `mirror` and `consume --group` stop in good order
-     and end with 0";
+  130  Ctrl-C ended the command; `dev`, `agent`, `mirror` and `consume --group --follow` stop in
+     good order and end with 0";
 
 /// A durable, replicated commit log: append records, read them in order by offset
 #[derive(Debug, Parser)]

@@ -4,7 +4,7 @@ use super::args::Consume;
 use super::show::Shape;
 use super::start::StartAt;
 use super::stop::Stop;
-use crate::failure::Failure;
+use crate::failure::{Failure, INTERRUPTED};
 use crate::moment::Age;
 use crate::output::{self, Reader};
 use crate::signals::Signals;
@@ -66,9 +66,10 @@ async fn copy(
 ) -> Result<(), Failure> {
     let (mut records_max, mut partitions, mut is_first) = (1, Vec::new(), true);
     let mut buffer = Vec::new();
-    while !stop.is_reached() && (args.follow || !consumer.is_at_end()) {
+    // With `-n 0`, the first poll stores the start of a new group.
+    while (is_first || !stop.is_reached()) && (args.follow || !consumer.is_at_end()) {
         let polled = select! {
-            () = signals.next() => return Ok(()),
+            () = signals.next() => return interrupted(args),
             polled = consumer.poll(records_max) => polled,
             never = explain_the_wait(), if std::mem::take(&mut is_first) => match never {},
         };
@@ -94,13 +95,20 @@ async fn copy(
         if written != Ok(Reader::There) {
             consumer.put_back(first);
         }
-        if written? == Reader::Gone || is_signalled {
-            return Ok(());
+        match (written?, is_signalled) {
+            (_, true) => return interrupted(args),
+            (Reader::Gone, false) => return Ok(()),
+            (Reader::There, false) => {}
         }
         records_max = if clock::now() - began > WRITE_TAKES_MAX { records_max.div_ceil(2) } else { 2 * records_max };
         records_max = records_max.min(RECORDS_MAX);
     }
     Ok(())
+}
+
+/// Only a command with `--follow` is meant to end by a signal.
+fn interrupted(args: &Consume) -> Result<(), Failure> {
+    if args.follow { Ok(()) } else { Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")) }
 }
 
 /// Never returns.

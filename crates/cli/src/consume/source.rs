@@ -62,18 +62,22 @@ impl Source {
             None => topic::numbered(&topic).collect(),
         };
         let now_ms = clock::wall_ms();
-        let start = |&Partition { first_offset, next_offset, .. }: &Partition| match from {
+        let start = |&Partition { first_offset, next_offset, last_time_ms, .. }: &Partition| match from {
             StartAt::Earliest => Start::Earliest,
             StartAt::Latest => Start::Offset(next_offset),
             StartAt::Offset(offset) => Start::Offset(offset),
             StartAt::Last(count) => Start::Offset(next_offset.saturating_sub(count).max(first_offset)),
-            StartAt::Time(moment) => Start::Time(moment.since_1970_ms(now_ms)),
+            StartAt::Time(moment) => match moment.since_1970_ms(now_ms) {
+                // A tail with an offset notices a trim of the records that it waits for.
+                ms if last_time_ms < ms && ms <= now_ms.cast_signed() => Start::Offset(next_offset),
+                ms => Start::Time(ms),
+            },
         };
         let has_several_partitions = topic.partitions.len() > 1;
         let source = |tails| Source { tails, addr: addr.to_owned(), has_several_partitions, reached: BTreeMap::new() };
         // Only the topic `default` never gets more partitions.
         if follow && partition.is_none() && topic.name != DEFAULT_TOPIC {
-            let mut tail = cluster.topic_tail(start(&Partition::default()));
+            let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
             for (number, partition) in chosen {
                 if let Start::Offset(offset) = start(partition) {
                     tail.seek(number, offset);
@@ -124,7 +128,10 @@ impl Source {
                 false => format!("`--from {offset}`"),
             };
         if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
-            let trimmed = self.reached.get(&number).filter(|next| **next < kept.start);
+            let trimmed = match error {
+                Error::Server(ApiError::OffsetOutOfRange { asked, .. }) if asked < kept.start => Some(asked),
+                _ => None,
+            };
             let hint = trimmed.map_or_else(String::new, |next| {
                 let flags = flags(number, kept.start);
                 format!("; the records {next}..{} were trimmed, and {flags} continues after them", kept.start)
@@ -149,15 +156,16 @@ async fn next_in_turn(parts: &mut VecDeque<Part>) -> Result<Option<Record>, Tail
             parts.pop_front();
             continue;
         }
-        match part.tail.next().await {
+        let next = part.tail.next().await;
+        // A tail that has waited at the end has missed the trimmed records.
+        let may_seek = part.seeks_earliest && (part.end.is_some() || part.tail.offset().is_none());
+        match next {
             Ok(record) => {
                 part.seeks_earliest = false;
                 return Ok(Some(record));
             }
             Err(error) => match error.out_of_range() {
-                Some(kept) if part.seeks_earliest && part.tail.offset() < Some(kept.start) => {
-                    part.tail.seek(kept.start)
-                }
+                Some(kept) if may_seek && part.tail.offset() < Some(kept.start) => part.tail.seek(kept.start),
                 _ => return Err(TailError { partition: Some(part.number), error }),
             },
         }

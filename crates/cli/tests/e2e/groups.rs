@@ -48,7 +48,7 @@ fn a_group_goes_on_where_it_has_stopped_or_where_it_was_moved() {
         assert_eq!(sorted(read("")), wanted, "{to}");
     }
     user.fails("group seek g --to 3", 2, "partition 1 of \"t\" has no offset 3, expected 0..=2");
-    assert_eq!(user.must("consume -t t -g late --from latest"), "");
+    assert_eq!(user.must("consume -t t -g late --from latest -n 0"), "");
     user.must("produce -t t -p 1 -m f");
     assert_eq!(
         user.must("group list"),
@@ -102,7 +102,8 @@ fn records_that_stdout_does_not_take_are_not_committed() {
     let child = user.command("consume -t t -g g").stdout(Stdio::piped()).stderr(log.writer()).spawn().unwrap();
     let mut member = Process { child, log };
     std::io::Read::read_exact(member.child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
-    interrupt(&mut member);
+    signal("-INT", &member.child.id().to_string());
+    assert_eq!(within(SOON, || member.child.try_wait().unwrap()).code(), Some(130), "it has not reached the end");
     assert_eq!(user.json("group describe g")["lag"], 1);
 }
 
@@ -175,6 +176,11 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     user.must("topic set t --partitions 5");
     user.must("produce -t t -p 4 -m z");
     assert_eq!(user.must("consume -t t -g g --from 2100-01-01T00:00:00Z"), "z\n");
+    user.must("topic set t --partitions 6");
+    user.must("produce -t t -p 5 -m missed");
+    user.must("topic trim t 1 -p 5 --yes");
+    let warned = text(&user.command("consume -t t -g g").output().unwrap().stderr);
+    assert!(warned.contains("deleted the offsets 0..1 before the group read them"), "{warned}");
     user.must("consume -t default -g g");
     user.must("group delete g -t t --yes");
     assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");

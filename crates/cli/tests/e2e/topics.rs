@@ -48,6 +48,30 @@ fn a_reader_follows_all_partitions_also_later_ones_until_the_topic_is_deleted() 
 }
 
 #[test]
+fn a_reader_that_waits_at_an_empty_partition_notices_records_that_were_trimmed_while_it_was_away() {
+    for (topic, flags) in [("default", ""), ("t", ""), ("t", " --from -1h")] {
+        let (mut user, port) = (User::of(""), crate::cluster::free_ports().0.to_string());
+        let data = user.path("data");
+        let start = || Node::start_with(&["--data-dir", data.to_str().unwrap(), "--rpc-port", &port]);
+        let node = start();
+        user.addr.clone_from(&node.rpc);
+        user.must("topic create t --partitions 2");
+        user.must("produce -t t -p 1 -m other");
+        let mut reader = follow(&user, &format!("consume -t {topic} --follow --timeout 2m{flags}"));
+        let metrics = || crate::metrics::Metrics::of(&node.http).unwrap();
+        within(SOON, || (metrics().get("tails") > 0.0 || !user.read("out").is_empty()).then_some(()));
+        crate::cluster::signal("-STOP", &reader.child.id().to_string());
+        node.kill();
+        let _node = start();
+        user.must(&format!("produce -t {topic} -p 0 -m a -m b"));
+        user.must(&format!("topic trim {topic} 1 -p 0 --yes"));
+        crate::cluster::signal("-CONT", &reader.child.id().to_string());
+        assert_eq!(within(SOON, || reader.child.try_wait().unwrap()).code(), Some(1));
+        assert!(reader.log.read().contains("the records 0..1 were trimmed"), "{}", reader.log.read());
+    }
+}
+
+#[test]
 fn each_partition_has_its_own_offsets_and_each_topic_its_own_settings() {
     let node = Node::start_with(&[]);
     let user = User::of(&node.rpc);

@@ -11,7 +11,7 @@ use seedlog_runtime::clock;
 use std::time::Duration;
 
 /// A node waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
-const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
+pub(super) const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 /// Identifies the last record that a tail has read, or the one before its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

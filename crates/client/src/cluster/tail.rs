@@ -1,9 +1,9 @@
 //! Reads a partition as a stream, and continues with another node if one fails.
 
 use super::Cluster;
-use super::last_read::LastRead;
+use super::last_read::{BEFORE_WAITS_MAX, LastRead};
 use super::tries::Tries;
-use crate::client::{Fetch, Start};
+use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
 use crate::tail::Tail;
 use seedlog_api::v1::Record;
@@ -157,13 +157,16 @@ impl ClusterTail {
         let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
         let client = self.cluster.bound(picked.client);
-        let (start, last) = (self.start, &mut self.last);
+        let (start, last) = (&mut self.start, &mut self.last);
         let opening = Box::pin(async move {
+            if *start == Start::Earliest {
+                *start = end_if_empty(&client).await.map_or(*start, Start::Offset);
+            }
             match *last {
                 Some(last) => last.check(&client).await?,
-                None => *last = LastRead::before(start, &client).await,
+                None => *last = LastRead::before(*start, &client).await,
             }
-            client.consume_stream(start).await
+            client.consume_stream(*start).await
         });
         match tries.with_timeout(opening).await {
             Ok(records) => {
@@ -211,4 +214,12 @@ impl ClusterTail {
             None => Err(error),
         }
     }
+}
+
+/// A tail that waits at an empty partition needs this offset. Otherwise its next stream would skip the records that
+/// were appended and trimmed meanwhile. `None` also if the node does not answer soon, as without a leader.
+async fn end_if_empty(client: &Client) -> Option<u64> {
+    let fetch = Fetch { start: Start::Earliest, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+    let kept = clock::timeout(BEFORE_WAITS_MAX, client.fetch_batches(fetch)).await.ok()?.err()?.out_of_range()?;
+    kept.is_empty().then_some(kept.end)
 }

@@ -273,6 +273,8 @@ impl TopicTail {
             let end = partition.next_offset;
             let new = match self.start {
                 Start::Latest => Place::at(Start::Offset(end), Some(end)),
+                // Records that are appended and trimmed before the next read must not go unnoticed.
+                Start::Earliest if partition.first_offset == end => Place::at(Start::Offset(end), Some(end)),
                 Start::Offset(offset) => Place::at(self.start, (offset == end).then_some(end)),
                 Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
             };
@@ -285,7 +287,7 @@ impl TopicTail {
         }
         self.plan_all();
         // All records of a partition that is added later are new.
-        if matches!(self.start, Start::Latest | Start::Offset(_)) {
+        if !matches!(self.start, Start::Time(_)) {
             self.start = Start::Offset(0);
         }
         self.is_described = true;

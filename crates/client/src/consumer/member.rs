@@ -192,7 +192,8 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     if let Some((partition, last)) = newest {
         shared.cluster.partition(partition).check_last_read(last).await?;
     }
-    let start = if partitions.iter().all(|found| found.offset.is_none()) { start } else { Start::Earliest };
+    let is_new = partitions.iter().all(|found| found.offset.is_none());
+    let start = if is_new { start } else { Start::Earliest };
     for GroupPartition { partition, offset: committed, first_offset, next_offset, .. } in partitions {
         let processed = match committed.map_or(start, Start::Offset) {
             Start::Offset(offset) if committed.is_some() => offset,
@@ -209,6 +210,12 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
             }
         };
         if added.binary_search(&partition).is_ok() {
+            if !is_new && committed.is_none() && first_offset > 0 {
+                tracing::warn!(
+                    partition,
+                    "the log has deleted the offsets 0..{first_offset} before the group read them"
+                );
+            }
             starts.push((partition, processed, first_offset..next_offset));
             positions.push((partition, Position { processed, committed }));
         } else if start != Start::Earliest {

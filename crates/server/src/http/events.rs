@@ -55,13 +55,13 @@ pub async fn tail(
     if let Some(seen) = &seen {
         seen.check(&reader).await?;
     }
-    let is_latest = request.start() == Start::Latest;
-    if is_latest {
+    let (first, next) = reader.partition.range();
+    let is_at_end = request.start() == Start::Latest || (request.start() == Start::Earliest && first == next);
+    if is_at_end {
         request = ConsumeRequest { start: Start::Offset.into(), offset: reader.start(&request).await?, ..request };
     }
-    let (first, next) = reader.partition.range();
     let cluster = shown_cluster_id(service.cluster_id());
-    let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));
+    let waits = seen.is_none() && (is_at_end || (request.start() == Start::Offset && request.offset >= next));
     let place = if waits { Some(place(&reader, &cluster, request.offset).await) } else { None };
     let events = consume_stream(reader, request.clone())?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
