@@ -17,6 +17,7 @@ pub fn findings(members: &[Member], answers: &[Answer]) -> Vec<Located> {
         .into_iter()
         .chain(members.iter().filter_map(|member| foreign(member, members)))
         .chain(of_all)
+        .chain(members.iter().filter_map(silent_gossip))
         .collect()
 }
 
@@ -77,6 +78,14 @@ fn voters(members: &[Member]) -> Option<Finding> {
     has_two.then(|| finding("TWO_VOTERS", Certainty::Certain, what, advice))
 }
 
+/// A member that serves, and that the gossip of the leader does not hear.
+fn silent_gossip(member: &Member) -> Option<Located> {
+    let gossip = member.listed.gossip.as_ref().filter(|_| member.is_ready() && !member.is_alive())?;
+    let what = format!("the node is ready, but gossip does not hear it at {}", gossip.addr);
+    let advice = "open this UDP port between the nodes, and give all of them the same gossip key";
+    Some(Located { node: Some(member.shown()), finding: finding("GOSSIP_SILENT", Certainty::Likely, what, advice) })
+}
+
 /// A node of another cluster that gossips with this one.
 fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
     let own = members.iter().find(|member| member.is_member()).map(|member| &member.listed.cluster_id)?;
@@ -96,7 +105,16 @@ fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
 mod tests {
     use super::*;
     use crate::status;
-    use seedlog_client::{DiagnoseResponse, Setting};
+    use seedlog_client::{DiagnoseResponse, Gossip, Liveness, Setting};
+
+    #[test]
+    fn a_ready_node_that_gossip_does_not_hear_is_a_finding() {
+        let mut member = status::tests::cluster().remove(0);
+        for (liveness, is_found) in [(Liveness::Alive, false), (Liveness::Dead, true)] {
+            member.listed.gossip = Some(Gossip { liveness: liveness.into(), ..Gossip::default() });
+            assert_eq!(silent_gossip(&member).is_some(), is_found);
+        }
+    }
 
     fn answer(node: &str, ahead_ms: i64, heartbeat: &str) -> Answer {
         let setting = Setting { name: "heartbeat-ms".into(), value: heartbeat.into(), ..Setting::default() };
