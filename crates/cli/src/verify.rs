@@ -1,4 +1,4 @@
-//! `seedlog node verify DIR`: checks every byte of a stopped node's data directory and changes nothing.
+//! `seedlog node verify DIR`: checks every entry of a stopped node's data directory and changes nothing.
 
 use crate::backup::report::topics_json;
 use crate::failure::{DAMAGED, Exit, Failure};
