@@ -150,7 +150,8 @@ mod tests {
     #[test]
     fn the_size_of_the_services_is_counted_before_they_are_made() {
         let (mut long_name, mut long_service) = (request(1000), request(1000));
-        long_name["object"]["metadata"]["name"] = json!("n".repeat(2000));
+        long_name["object"]["metadata"]["name"] = json!("n".repeat(NAME_BYTES_MAX));
+        long_name["object"]["metadata"]["annotations"][ANNOTATION] = json!(POD.repeat(5));
         long_service["object"]["metadata"]["annotations"][ANNOTATION] = json!(" ".repeat(2000));
         for request in [long_name, long_service] {
             assert!(matches!(sync(&request), Err(BadRequest::TooLarge { .. })));
