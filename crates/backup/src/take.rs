@@ -61,15 +61,9 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         // So a chunk without a manifest proves that the manifest is lost.
         manifest.write(target).await?;
     }
-    let mut copy = Copy {
-        target,
-        manifest,
-        last_entry,
-        chunk: NewChunk::new(after),
-        new_records: 0,
-        new_bytes: 0,
-        gaps: Gaps::default(),
-    };
+    let gaps = unreported_gaps(target, &manifest).await?;
+    let mut copy =
+        Copy { target, manifest, last_entry, chunk: NewChunk::new(after), new_records: 0, new_bytes: 0, gaps };
     while let Some(answer) = answers.next().await {
         let answer = answer?;
         if !answer.checkpoint.is_empty() {
@@ -94,6 +88,24 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         missed,
         is_confirmed: confirmed,
     })
+}
+
+/// The gaps before the chunks of an interrupted backup, which could not report them.
+async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<Gaps, Error> {
+    let (mut gaps, mut had) = (Gaps::default(), None);
+    let chunks = &manifest.chunks[manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1))..];
+    let first = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);
+    for info in &chunks[first.unwrap_or(chunks.len())..] {
+        let chunk = info.read(target).await?;
+        if let Some(had) = had.filter(|had| *had != chunk.before) {
+            gaps.add(&had, &chunk.before);
+        }
+        chunk.outcomes().for_each(|(_, outcome)| gaps.fill(&outcome));
+        had = Some(chunk.after);
+    }
+    // These records are not new in this run.
+    gaps.filled_records = 0;
+    Ok(gaps)
 }
 
 fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Result<(), Error> {

@@ -4,6 +4,7 @@ mod topics;
 
 use crate::cluster::{Cluster, free_ports, within};
 use crate::node::{Node, SOON, must, run, seedlog, text};
+use seedlog_log::atomic_file;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -212,6 +213,14 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     let first_kept = missed["missed"][0]["next_offset"].as_u64().unwrap();
     assert!((1..=30).contains(&first_kept), "{missed}");
     assert_eq!(missed["new_records"], 40 - first_kept);
+    // As if that backup had been interrupted before its end: the next one reports the gap.
+    let (manifest, magic) = (Path::new(&empty).join("manifest"), *b"SLBACKU3");
+    let mut body: Value =
+        serde_json::from_slice(atomic_file::decode(Some(magic), &fs::read(&manifest).unwrap()).unwrap()).unwrap();
+    body["finished"]["chunks"] = 1.into();
+    fs::write(&manifest, atomic_file::encode(magic, body.to_string().as_bytes())).unwrap();
+    assert_eq!(backup(&empty, &node.rpc)["missed"], missed["missed"]);
+    assert_eq!(backup(&empty, &node.rpc)["missed_records"], 0);
 
     let first = backup(&trimmed, &node.rpc);
     assert_eq!((next(&first), &first["new_records"]), (40, &json!(40 - first_kept)));
