@@ -62,15 +62,10 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     let shortest = limited(node).1.iter().map(|it| it.retention.age_ms_max).filter(|limit| *limit > 0).min();
     let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(group_retention_ms(node)));
     let ran = uncounted.since.elapsed();
-    if ran < every {
+    if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
     }
-    if shortest.is_none() && node.monitor().is_disk_full() {
-        // This time never counts. Otherwise a new limit would delete records that the log has shown as younger.
-        uncounted.since = clock::now();
-        return;
-    }
-    let command = Command::CountTime { term: uncounted.term, ms: ran.as_millis() as u64 };
+    let command = Command::CountTime { term: uncounted.term, ms: ran.min(count_max(node)).as_millis() as u64 };
     // Without an append time, the last append time of the log stays that of the last record or command. This node does
     // not forward the command, because only the leader may count.
     let proposal = Proposal::new(true, 0, command.encode().into());
@@ -86,14 +81,19 @@ fn count_every(limit_ms: u64) -> Duration {
     COUNT_EVERY.min(Duration::from_millis(limit_ms / COUNTS_PER_LIMIT))
 }
 
+/// The longest time count. The leader may not have counted for long: the log was empty, the disk was full, or the
+/// process was paused. That time must not make a later commit old, or surprise the operator who sets an age limit.
+fn count_max(node: &Node) -> Duration {
+    count_every(group_retention_ms(node)) + node.config().retention_check
+}
+
 fn group_retention_ms(node: &Node) -> u64 {
     node.config().group_retention.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 async fn expire_groups(node: &Node) {
     // The first time count after a commit may have begun before it.
-    let early = count_every(group_retention_ms(node)) + node.config().retention_check;
-    let idle_ms = group_retention_ms(node).saturating_add(early.as_millis() as u64);
+    let idle_ms = group_retention_ms(node).saturating_add(count_max(node).as_millis() as u64);
     let counted_ms = node.monitor().counted_ms();
     let has_expired = node.applied().state.groups.has_expired(counted_ms, idle_ms);
     // After an error, the next check tries again.

@@ -187,6 +187,19 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
 }
 
 #[test]
+fn the_time_of_an_empty_log_does_not_make_a_new_group_idle() {
+    let (node, user) = start(&["--group-retention=4s"]);
+    user.must("topic delete t --yes");
+    // The leader counts no time during this pause, because the log has neither records nor groups.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    let offsets = json!({ "offsets": [{"topic": "default", "partition": 0, "offset": 0}] }).to_string();
+    let began = std::time::Instant::now();
+    assert_eq!(node.curl("PUT", "/v1/groups/early/offsets", &offsets).status, 200);
+    within(SOON, || (!user.must("group list").contains("early")).then_some(()));
+    assert!(began.elapsed().as_secs() >= 4);
+}
+
+#[test]
 fn a_restored_cluster_has_the_offsets_of_a_group_but_not_its_members() {
     let (_node, user) = start(&[]);
     user.must("consume -t t -g g");
