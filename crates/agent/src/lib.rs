@@ -24,5 +24,7 @@ pub use error::StartError;
 pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
 pub use new_cluster::NewCluster;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
-pub use seedlog_raft::{FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id};
-pub use seedlog_server::{ClientAddrs, Limits, Program, finding};
+pub use seedlog_raft::{
+    FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_identity_and_vote,
+};
+pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, Limits, Program, finding};

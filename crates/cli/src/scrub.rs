@@ -46,7 +46,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
 fn as_text(ScrubResponse { bytes, damaged_segments, repaired_segments, lost, .. }: &ScrubResponse) -> String {
     let read = indicatif::DecimalBytes(*bytes);
     let mut text = match damaged_segments {
-        0 => format!("{read} read, no damage\n"),
+        0 if lost.is_empty() => format!("{read} read, no damage\n"),
         damaged => format!("{read} read; damaged segments: {damaged}, repaired: {repaired_segments}\n"),
     };
     for what in lost {

@@ -5,7 +5,8 @@ use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use crate::stopped;
 use clap::Args;
-use seedlog_log::{Comparison, DataDir, Difference, EntryId, Report};
+use seedlog_agent::check_identity_and_vote;
+use seedlog_log::{Comparison, DataDir, Difference, EntryId, OpenError, Report};
 use seedlog_runtime::disk::{Disk, Lock, RealDisk};
 use serde_json::{Value, json};
 use std::cmp::Ordering;
@@ -31,7 +32,12 @@ pub struct Verify {
 
 pub fn run(args: Verify, format: Output) -> Exit {
     let root = std::path::absolute(&args.dir).map_err(|error| not_checked(&args.dir, error))?;
-    let report = check(&root)?;
+    let mut report = check(&root)?;
+    if report.is_sound()
+        && let Err(OpenError::DamagedFile { path, what }) = check_identity_and_vote(Arc::new(RealDisk), &root)
+    {
+        report.damaged_files.push((path, what));
+    }
     let compared: Vec<_> = args.compare.into_iter().map(|other| compare(&root, other)).collect::<Result<_, _>>()?;
     let text = as_text(&report) + &*compared.iter().map(compared_text).collect::<String>();
     let mut shown = as_json(&report);

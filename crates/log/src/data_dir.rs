@@ -161,6 +161,17 @@ impl DataDir {
         Ok(read(disk, root)?.map(|file| file.identity))
     }
 
+    /// Reads the identity in `root`, and whether the node was a member of its cluster.
+    ///
+    /// # Errors
+    /// As [`DataDir::read_identity`], and if the file is missing.
+    pub fn read_member(disk: &dyn Disk, root: &Path) -> Result<(Identity, bool), OpenError> {
+        let path = root.join("identity");
+        disk.forget_cached(&path);
+        let file = read(disk, root)?.ok_or(OpenError::DamagedFile { path, what: "it is missing" })?;
+        Ok((file.identity, file.notes.member))
+    }
+
     pub fn identity(&self) -> Identity {
         self.identity
     }

@@ -76,6 +76,7 @@ impl Report {
 pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     let mut report = Report::default();
     for path in atomic_files(disk, dir)? {
+        disk.forget_cached(&path);
         match atomic_file::check(disk, &path) {
             Err(OpenError::DamagedFile { path, what }) => report.damaged_files.push((path, what)),
             checked => checked?,
@@ -89,6 +90,9 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
         files => files?,
     };
     for segment in &mut files.segments {
+        for kind in ["store", "state"] {
+            disk.forget_cached(&path(dir, segment.first_index(), kind));
+        }
         segment.state_once(disk, dir);
         match segment.take_state_damage() {
             Some(OpenError::DamagedFile { path, what }) => report.note(path, what),

@@ -61,7 +61,7 @@ impl Service {
 }
 
 /// Runs blocking work with a permit. The work keeps the permit, because it goes on when the caller stops waiting.
-async fn in_turn<R: Send + 'static>(turns: Arc<Semaphore>, work: impl FnOnce() -> R + Send + 'static) -> R {
+pub(crate) async fn in_turn<R: Send + 'static>(turns: Arc<Semaphore>, work: impl FnOnce() -> R + Send + 'static) -> R {
     let turn = turns.acquire_owned().await.expect("it is never closed");
     blocking(move || {
         let _turn = turn;

@@ -50,7 +50,7 @@ pub use client_addrs::{BadClientAddrs, ClientAddrs};
 pub use endpoints::{Endpoints, Stage};
 pub use grpc::add_log;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
-pub use program::{Program, finding};
+pub use program::{FILE_DAMAGED, Program, finding};
 pub use servers::{shown_cluster_id, shown_id};
 pub use service::{Gossip, GossipView, Service};
 pub use stopping::Stopping;

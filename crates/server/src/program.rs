@@ -20,6 +20,9 @@ pub trait Program: std::fmt::Debug + Send + Sync {
     fn findings(&self) -> Vec<Finding>;
 }
 
+/// The reason of a finding about a file that the next start needs. A scrub reports it, too.
+pub const FILE_DAMAGED: &str = "FILE_DAMAGED";
+
 /// `what` is wrong, and `advice` says what to do.
 pub fn finding(reason: &str, certainty: Certainty, what: impl Into<String>, advice: impl Into<String>) -> Finding {
     Finding { reason: reason.to_owned(), certainty: certainty.into(), what: what.into(), advice: advice.into() }

@@ -1,6 +1,8 @@
 //! `log.v1.AdminService.Scrub`: checks the whole log now, and reports the progress to the client.
 
+use crate::diagnose::in_turn;
 use crate::error;
+use crate::program::FILE_DAMAGED;
 use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
@@ -28,7 +30,10 @@ pub fn scrub(
             () = answers.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
             scrubbed = node.scrub(report) => match scrubbed {
-                Ok((seen, lost)) => Ok(ScrubResponse { lost, done: true, ..shown(seen) }),
+                Ok((seen, mut lost)) => {
+                    lost.extend(damaged_files(&service).await);
+                    Ok(ScrubResponse { lost, done: true, ..shown(seen) })
+                }
                 Err(reason) => Err(error::stopped(reason)),
             },
         };
@@ -36,6 +41,12 @@ pub fn scrub(
         let _ = answers.send(done).await;
     }));
     Ok(ReceiverStream::new(receiver))
+}
+
+async fn damaged_files(service: &Service) -> Vec<String> {
+    let Some(program) = service.program().cloned() else { return Vec::new() };
+    let found = in_turn(service.diagnoses(), move || program.findings()).await;
+    found.into_iter().filter(|it| it.reason == FILE_DAMAGED).map(|it| it.what).collect()
 }
 
 fn shown(Scrubbing { bytes, damaged, repaired }: Scrubbing) -> ScrubResponse {

@@ -68,6 +68,8 @@ fn failed(what: &'static str, path: &Path, error: io::Error) -> Error {
 }
 
 fn read(disk: &dyn Disk, path: &Path) -> io::Result<Bytes> {
+    // A check must see what a restore on another day would read.
+    disk.forget_cached(path);
     let file = disk.open(path, OpenMode::Read)?;
     let mut bytes = vec![0; file.len()? as usize];
     file.read_exact_at(&mut bytes, 0)?;

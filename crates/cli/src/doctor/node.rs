@@ -6,9 +6,9 @@ use crate::agent::security::{Certificates, Security};
 use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
-use seedlog_agent::{Config, Program, finding};
+use seedlog_agent::{Config, FILE_DAMAGED, Program, check_identity_and_vote, finding};
 use seedlog_client::{Certainty, Finding, Setting};
-use seedlog_runtime::disk::file_bytes_max;
+use seedlog_runtime::disk::{RealDisk, file_bytes_max};
 use seedlog_runtime::watched_files;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -89,6 +89,11 @@ impl Program for Running {
             let what = format!("the node rejects a changed file, and uses its earlier content: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
         });
-        self.node.findings(Some(&self.history)).into_iter().chain(rejected).collect()
+        let damaged = check_identity_and_vote(Arc::new(RealDisk), &self.node.data_dir).err().map(|error| {
+            let advice = "the node cannot start again: take a backup now; in a cluster, stop the node, delete its data \
+                          directory and start it again";
+            finding(FILE_DAMAGED, Certainty::Certain, error.to_string(), advice)
+        });
+        self.node.findings(Some(&self.history)).into_iter().chain(rejected).chain(damaged).collect()
     }
 }

@@ -91,3 +91,19 @@ fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
     let refused = run(&["backup", "create", dir.path().to_str().unwrap(), "--addr", &node.rpc], b"");
     assert!(text(&refused.stderr).contains("is the data directory of a node"), "{refused:?}");
 }
+
+#[test]
+fn scrub_and_doctor_name_a_removed_vote_or_identity_of_a_running_node() {
+    let node = Node::start_with(&[]);
+    let said = |command: &[&str]| {
+        let output = run(&[command, &["--addr", &node.rpc]].concat(), b"");
+        (!output.status.success()).then(|| text(&[output.stdout, output.stderr].concat()))
+    };
+    assert_eq!(said(&["node", "scrub"]), None);
+    for file in ["groups/0/vote", "identity"] {
+        std::fs::remove_file(node.data_dir.join(file)).unwrap();
+        for command in [&["node", "scrub"][..], &["doctor"]] {
+            assert!(said(command).is_some_and(|said| said.contains(file)), "{command:?}, {file}");
+        }
+    }
+}

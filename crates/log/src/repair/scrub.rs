@@ -93,6 +93,9 @@ impl SegmentScrub {
     /// `None` if the state or the store's header is missing or damaged.
     fn start(repairer: &SegmentRepairer, segment: SegmentInfo, end: u64, is_closed: bool) -> Option<SegmentScrub> {
         let SegmentRepairer { disk, dir, .. } = repairer;
+        for kind in ["store", "state"] {
+            disk.forget_cached(&path(dir, segment.first_index, kind));
+        }
         // Open the file by its name, because a start would find this file. The one that the readers have open may be
         // deleted.
         let file = disk.open(&path(dir, segment.first_index, "store"), OpenMode::Read).ok()?;

@@ -1,7 +1,7 @@
 //! The scrub reads the whole log again and again, slowly. So it finds damage while peers still have the entries, and
 //! not when a client needs them.
 //!
-//! The scrub reads through the page cache: it sees the same bytes as a client.
+//! The scrub drops each segment from the page cache before it reads it, so it sees what the next start would see.
 
 use crate::node::Node;
 use crate::stop::StopReason;

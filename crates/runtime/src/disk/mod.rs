@@ -81,6 +81,9 @@ pub trait Disk: Send + Sync + 'static {
     fn map(&self, path: &Path, len: usize) -> io::Result<Arc<dyn Map>>;
     /// The free bytes of the file system that holds `dir`. Fewer if it is short of inodes.
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
+    /// Asks the operating system to drop its cached copy of the file, so that the next read sees what the medium has.
+    /// Unsynced bytes stay. A failure has no effect, and the read reports a missing file.
+    fn forget_cached(&self, _path: &Path) {}
     /// Writes and syncs a byte that means nothing, to show that the disk works: a frozen or read-only file system still
     /// reports its free space. Only [`ReservingDisk`] has a file for this. A full disk is no error.
     fn probe(&self) -> io::Result<()> {

@@ -115,6 +115,15 @@ impl Disk for RealDisk {
         names().map_err(|error| named("list", dir, error))
     }
 
+    #[cfg(target_os = "linux")]
+    fn forget_cached(&self, path: &Path) {
+        use std::os::fd::AsRawFd as _;
+        if let Ok(file) = fs::OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path) {
+            // SAFETY: the call takes an open file and numbers, and touches no memory of this process.
+            unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
+        }
+    }
+
     fn exists(&self, path: &Path) -> io::Result<bool> {
         fs::exists(path).map_err(|error| named("look for", path, error))
     }

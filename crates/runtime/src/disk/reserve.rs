@@ -89,6 +89,10 @@ impl Disk for ReservingDisk {
         })
     }
 
+    fn forget_cached(&self, path: &Path) {
+        self.disk.forget_cached(path);
+    }
+
     fn probe(&self) -> io::Result<()> {
         let mut probed = self.probed.lock().expect("no holder panics");
         if let Some(file) = &*probed
