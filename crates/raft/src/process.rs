@@ -16,6 +16,8 @@ pub(crate) struct Process {
     pub addresses: Addresses,
     pub disk_space: Arc<DiskSpace>,
     pub in_flight: Arc<Semaphore>,
+    /// The same for commands that free disk space.
+    pub freeing: Arc<Semaphore>,
     /// Has a permit for each change of a topic that may be under way.
     pub topic_changes: Arc<Semaphore>,
     /// Has a permit for each read of a client that may use the disk now.

@@ -29,6 +29,9 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 /// and the call's conditions. The space check counts it, because many tiny records need more space than their bytes.
 pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 296;
 
+/// The memory for uncommitted commands that free disk space. It is their own, so that they never wait behind records.
+pub(crate) const FREEING_BYTES_MAX: usize = 1 << 20;
+
 /// The position of records that are committed: a majority of the voters has synced them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Produced {
@@ -205,14 +208,16 @@ impl Node {
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
-        let held = if may_use_reserve(command, payload) { 0 } else { bytes + ENTRY_OVERHEAD_BYTES };
-        let permits = held.min(self.config().in_flight_bytes_max) as u32;
-        let longest = self.config().leader_wait_max;
-        match clock::timeout(longest, self.group.process.in_flight.clone().acquire_many_owned(permits)).await {
+        let process = &self.group.process;
+        let (memory, max) = match may_use_reserve(command, payload) {
+            true => (&process.freeing, FREEING_BYTES_MAX),
+            false => (&process.in_flight, self.config().in_flight_bytes_max),
+        };
+        let (permits, longest) = ((bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32, self.config().leader_wait_max);
+        match clock::timeout(longest, memory.clone().acquire_many_owned(permits)).await {
             Ok(Ok(memory)) => Ok(memory),
             Ok(Err(_closed)) => Err(ProduceError::Stopped(self.stop_reason_or_shutdown())),
             Err(_late) => {
-                let max = self.config().in_flight_bytes_max;
                 let reason = format!("the memory for open requests ({max} bytes) has been taken for {longest:?}");
                 Err(ProduceError::Busy { reason })
             }

@@ -123,6 +123,7 @@ impl Node {
             addresses,
             disk_space: storage.disk_space,
             in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
+            freeing: Arc::new(Semaphore::new(crate::produce::FREEING_BYTES_MAX)),
             topic_changes: Arc::new(Semaphore::new(crate::topics::CHANGES_MAX)),
             measuring: Arc::default(),
             reads: Arc::new(Semaphore::new(Budget::current().reads())),

@@ -75,8 +75,8 @@ impl Proposal {
     }
 }
 
-/// Whether an entry needs neither free memory nor free disk space. The reserve of the disk exists so that an operator
-/// can delete records on a full disk. Nothing that a producer or a reader causes may use it.
+/// Whether an entry needs neither the memory of records nor free disk space. The reserve of the disk exists so that an
+/// operator can delete records on a full disk. Nothing that a producer or a reader causes may use it.
 pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
     let is_bounded = |command: Command| command.comes_from_clients() || matches!(command, Command::Relocate(_));
     command && !Command::decode(payload).is_ok_and(is_bounded)

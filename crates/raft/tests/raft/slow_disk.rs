@@ -235,3 +235,14 @@ async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
     drop(stalled);
     clock::timeout(Duration::from_secs(60), becomes(false)).await.unwrap();
 }
+
+#[tokio::test]
+async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), SlowDisk::default());
+    let node = start(dir.path(), &disk, 64 << 20).await;
+    let trim = seedlog_log::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
+    let _stalled = stall(&disk.syncs).await;
+    let calls = (0..8).map(|_| Box::pin(node.submit_command(trim.clone())));
+    let (first, ..) = futures_util::future::select_all(calls).await;
+    assert!(matches!(first, Err(seedlog_raft::ProduceError::Busy { .. })), "{first:?}");
+}
