@@ -129,6 +129,10 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
 #[test]
 fn a_client_that_reconnects_before_its_first_record_misses_none() {
     let node = Node::start_with(&[]);
+    for start in ["", "start=time&start_time_ms=0"] {
+        let id = Events::open(&node, start, "").line();
+        assert!(id.starts_with("id: 0@") && id.ends_with("/next"), "{start}: {id}");
+    }
     // The second time, the id names the record before, so that the node can notice another history.
     for (value, is_empty) in [("first", true), ("second", false)] {
         let last_event = Events::open(&node, "start=latest", "").line().replace("id:", "Last-Event-ID:");

@@ -56,12 +56,14 @@ pub async fn tail(
         seen.check(&reader).await?;
     }
     let (first, next) = reader.partition.range();
-    let is_at_end = request.start() == Start::Latest || (request.start() == Start::Earliest && first == next);
-    if is_at_end {
+    // A tail that may wait needs an offset, so that its client can resume there.
+    let is_latest = request.start() == Start::Latest;
+    let is_past = request.start() == Start::Time && request.start_time_ms <= clock::wall_ms().cast_signed();
+    if is_latest || is_past || (request.start() == Start::Earliest && first == next) {
         request = ConsumeRequest { start: Start::Offset.into(), offset: reader.start(&request).await?, ..request };
     }
     let cluster = shown_cluster_id(service.cluster_id());
-    let waits = seen.is_none() && (is_at_end || (request.start() == Start::Offset && request.offset >= next));
+    let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));
     let place = if waits { Some(place(&reader, &cluster, request.offset).await) } else { None };
     let events = consume_stream(reader, request.clone())?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
