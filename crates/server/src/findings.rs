@@ -3,6 +3,7 @@
 use crate::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_raft::{Monitor, SyncLatency, Unready};
+use seedlog_runtime::tls::expired_certificates;
 
 /// What the node itself knows.
 pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
@@ -41,7 +42,10 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
 pub(crate) fn problems(node: &Monitor) -> Vec<String> {
     let is_problem = |it: &Finding| it.certainty() == Certainty::Certain && it.reason != "NOT_READY";
     let full = node.is_disk_full().then(|| "the disk is full".to_owned());
-    full.into_iter().chain(findings(node).into_iter().filter(is_problem).map(|it| it.what)).collect()
+    let expired = expired_certificates()
+        .into_iter()
+        .map(|file| format!("its {file} certificate has expired; see `seedlog doctor`"));
+    full.into_iter().chain(expired).chain(findings(node).into_iter().filter(is_problem).map(|it| it.what)).collect()
 }
 
 fn unready(why: &Unready) -> Finding {

@@ -5,3 +5,8 @@ pub enum ServerTls {}
 
 #[derive(Debug, Clone)]
 pub enum ClientTls {}
+
+/// The simulation has no certificates.
+pub fn expired_certificates() -> Vec<&'static str> {
+    Vec::new()
+}

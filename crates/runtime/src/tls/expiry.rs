@@ -24,6 +24,12 @@ pub fn certificate_state() -> CertificateState {
     CertificateState { expiries, rejected: REJECTED.load(Ordering::Relaxed) }
 }
 
+/// The kinds of the files with an expired certificate, such as `server`. Open connections go on, and new ones fail.
+pub fn expired_certificates() -> Vec<&'static str> {
+    let now = (crate::clock::wall_ms() / 1000).cast_signed();
+    certificate_state().expiries.into_iter().filter(|(_, second)| *second < now).map(|(file, _)| file).collect()
+}
+
 /// Notes that the `certificates` of a file are in use from now on.
 pub fn note(file: &'static str, certificates: &[CertificateDer<'_>]) {
     if let Some(first) = certificates.iter().filter_map(expiry).min() {

@@ -5,7 +5,7 @@ use super::failure::Failure;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_raft::{StopReason, Unready};
-use seedlog_runtime::{clock, tls};
+use seedlog_runtime::tls::expired_certificates;
 use serde_json::json;
 
 /// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
@@ -30,10 +30,9 @@ pub fn ready(service: &Service) -> Result<Response, Failure> {
 /// The reasons why the node is not ready. Empty if it is ready.
 pub fn not_ready(service: &Service) -> Vec<&'static str> {
     let stopped = service.monitor().stop_reason();
-    let expiry = tls::certificate_state().expiries.get("server").copied();
     let stops = [
         ("SHUTTING_DOWN", service.stopping().is_set() || stopped == Some(StopReason::Shutdown)),
-        ("CERTIFICATE_EXPIRED", expiry.is_some_and(|second| second < (clock::wall_ms() / 1000).cast_signed())),
+        ("CERTIFICATE_EXPIRED", expired_certificates().contains(&"server")),
         ("NODE_FAILED", matches!(stopped, Some(StopReason::Failed(_)))),
     ];
     let unready = service.monitor().why_not_ready().map(|why| match why {
