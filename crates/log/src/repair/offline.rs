@@ -69,8 +69,9 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
         }
         let new_start = start.filter(|start| start.next_index() >= segment.first_index);
         let Some(before) = new_start.or(segment.state.as_ref()).or(fold_after.as_ref()) else {
-            // The state is missing, and the previous segment, from which it is computed, is not complete yet.
-            return Ok(());
+            // The state is missing, and the previous segment, from which it is computed, is not complete yet. Later
+            // segments must not wait for it: the copies may come only after the end is cut.
+            continue;
         };
         if segment.state_damaged && new_start.is_none() {
             write_state(disk, dir, before)?;
@@ -87,10 +88,7 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
             }
             Some(_) => None,
         };
-        if let Some(new_start) = new_start {
-            if fold_after.is_none() {
-                return Ok(());
-            }
+        if let Some(new_start) = new_start.filter(|_| fold_after.is_some()) {
             write_start(Start { before: new_start.clone(), installing: false })?;
         }
     }
