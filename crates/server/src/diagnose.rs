@@ -1,16 +1,14 @@
 //! `log.v1.AdminService.Diagnose` and `SetLogLevels`: what is wrong with this node, and what it writes to its log.
 
 use crate::findings::findings;
-use crate::program::finding;
+use crate::program::{finding, in_turn};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, SetLogLevelsRequest, SetLogLevelsResponse,
 };
-use seedlog_runtime::{blocking, clock};
-use std::sync::Arc;
+use seedlog_runtime::clock;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// A disk that hangs must not hide the other findings.
 const FILES_READ_MAX: Duration = Duration::from_secs(3);
@@ -60,32 +58,6 @@ impl Service {
     }
 }
 
-/// Runs blocking work with a permit. The work keeps the permit, because it goes on when the caller stops waiting.
-pub(crate) async fn in_turn<R: Send + 'static>(turns: Arc<Semaphore>, work: impl FnOnce() -> R + Send + 'static) -> R {
-    let turn = turns.acquire_owned().await.expect("it is never closed");
-    blocking(move || {
-        let _turn = turn;
-        work()
-    })
-    .await
-}
-
 fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
     finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
-}
-
-#[cfg(all(test, not(madsim)))]
-mod tests {
-    use super::*;
-    use futures_util::FutureExt as _;
-
-    #[tokio::test]
-    async fn work_that_hangs_keeps_its_turn_after_the_caller_has_left() {
-        let turns = Arc::new(Semaphore::new(1));
-        let (release, released) = std::sync::mpsc::channel::<()>();
-        assert_eq!(in_turn(turns.clone(), move || released.recv()).now_or_never(), None);
-        assert_eq!(turns.available_permits(), 0);
-        drop(release);
-        assert_eq!(in_turn(turns, || 7).await, 7);
-    }
 }

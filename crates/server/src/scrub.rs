@@ -1,8 +1,7 @@
 //! `log.v1.AdminService.Scrub`: checks the whole log now, and reports the progress to the client.
 
-use crate::diagnose::in_turn;
 use crate::error;
-use crate::program::FILE_DAMAGED;
+use crate::program::{FILE_DAMAGED, in_turn};
 use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
