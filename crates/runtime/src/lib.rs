@@ -17,6 +17,7 @@ pub mod clock;
 mod dial;
 pub mod disk;
 pub mod histogram;
+mod in_turn;
 pub mod member_ips;
 pub mod memory;
 pub mod network;
@@ -36,6 +37,7 @@ pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
 pub use buggify::scaled;
+pub use in_turn::in_turn;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};
 pub use udp::resolve;

@@ -1,13 +1,13 @@
 //! `log.v1.AdminService.Diagnose` and `SetLogLevels`: what is wrong with this node, and what it writes to its log.
 
 use crate::findings::findings;
-use crate::program::{finding, in_turn};
+use crate::program::finding;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, SetLogLevelsRequest, SetLogLevelsResponse,
 };
-use seedlog_runtime::clock;
+use seedlog_runtime::{clock, in_turn};
 use std::time::Duration;
 
 /// A disk that hangs must not hide the other findings.

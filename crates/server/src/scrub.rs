@@ -1,12 +1,13 @@
 //! `log.v1.AdminService.Scrub`: checks the whole log now, and reports the progress to the client.
 
 use crate::error;
-use crate::program::{FILE_DAMAGED, in_turn};
+use crate::program::FILE_DAMAGED;
 use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ScrubRequest, ScrubResponse};
 use seedlog_raft::Scrubbing;
+use seedlog_runtime::in_turn;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
