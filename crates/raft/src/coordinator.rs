@@ -9,6 +9,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
 use seedlog_log::{Command, GroupChange, Outcome, Refusal};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +23,24 @@ const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
 /// The memory of the requests that wait for the coordinator. Their connections may have closed, and count nothing.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
+/// The memory of a call of another node. These calls may take an eighth of the memory.
+const FORWARDED_CALL_BYTES: usize = 24 << 10;
+
 type Queued = (Event<Reply>, OwnedSemaphorePermit);
 
 /// The requests that wait for the coordinator.
 pub struct Queue {
     requests: mpsc::UnboundedSender<Queued>,
     bytes: Arc<Semaphore>,
+    /// Has a permit for each call that other nodes may have open. No connection counts their memory.
+    pub forwarded: Arc<Semaphore>,
 }
 
 impl Queue {
     pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
         let (requests, received) = mpsc::unbounded_channel();
-        (Queue { requests, bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)) }, received)
+        let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
+        (Queue { requests, bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)), forwarded }, received)
     }
 
     fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {

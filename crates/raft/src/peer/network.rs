@@ -33,7 +33,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -43,6 +43,12 @@ const GATHER_MAX: Duration = Duration::from_millis(2);
 
 /// A node takes 1,024 calls on a connection.
 const GROUP_CALLS_PER_CONNECTION: usize = 512;
+
+/// The bytes of the large requests of groups that this node has open at the leader. The leader's limits for clients do
+/// not apply to other nodes.
+const GROUP_CALL_BYTES_MAX: usize = 4 << 20;
+/// The leader limits the number of smaller ones.
+const LARGE_GROUP_CALL_BYTES: usize = 2 << 10;
 
 /// A client with its address. The number of references tells how many calls use it.
 type SharedClient = Arc<(String, Client)>;
@@ -61,6 +67,7 @@ pub struct Peers {
     clients: Arc<Mutex<BTreeMap<u64, (String, Client)>>>,
     /// Clients for the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
     group_clients: Arc<Mutex<Vec<SharedClient>>>,
+    group_call_bytes: Arc<Semaphore>,
     acknowledged: Acknowledged,
     clocks: PeerClocks,
     contact: Contact,
@@ -77,6 +84,7 @@ impl Peers {
             patience,
             clients: Arc::default(),
             group_clients: Arc::default(),
+            group_call_bytes: Arc::new(Semaphore::new(GROUP_CALL_BYTES_MAX)),
             acknowledged: Acknowledged::default(),
             clocks: PeerClocks::default(),
             contact: Contact::new(),
@@ -133,6 +141,13 @@ impl Peers {
     /// # Errors
     /// If the node does not lead, or does not answer in time. A join and a sync have no time limit.
     pub async fn coordinate(&self, leader: &LeaderHint, request: &groups::Request) -> Result<groups::Response, Status> {
+        let bytes = Some(request.bytes()).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
+        let _counted =
+            self.group_call_bytes.try_acquire_many(bytes.min(GROUP_CALL_BYTES_MAX) as u32).map_err(|_| {
+                Status::unavailable(format!(
+                    "the open requests of groups take the limit of {GROUP_CALL_BYTES_MAX} bytes"
+                ))
+            })?;
         let shared = self.group_client(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };

@@ -216,6 +216,8 @@ impl Raft for Service {
     ) -> Result<Response<v1::CoordinateResponse>, Status> {
         let v1::CoordinateRequest { route, request } = received(request)?;
         let node = self.node(route.as_ref())?;
+        let forwarded = node.group.coordinator.forwarded.clone().try_acquire_owned();
+        let _turn = forwarded.map_err(|_| Status::unavailable("the leader has too many open requests of groups"))?;
         let request = seedlog_groups::Request::decode(&{ request });
         let request = request.ok_or_else(|| Status::invalid_argument("the request does not decode"))?;
         let response = select! {
