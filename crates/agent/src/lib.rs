@@ -25,6 +25,6 @@ pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
 pub use new_cluster::NewCluster;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
 pub use seedlog_raft::{
-    FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_identity_and_vote,
+    FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_small_files,
 };
 pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, Limits, Program, finding};

@@ -5,7 +5,7 @@ use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use crate::stopped;
 use clap::Args;
-use seedlog_agent::check_identity_and_vote;
+use seedlog_agent::check_small_files;
 use seedlog_log::{Comparison, DataDir, Difference, EntryId, OpenError, Report};
 use seedlog_runtime::disk::{Disk, Lock, RealDisk};
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ pub fn run(args: Verify, format: Output) -> Exit {
     let root = std::path::absolute(&args.dir).map_err(|error| not_checked(&args.dir, error))?;
     let mut report = check(&root)?;
     if report.is_sound()
-        && let Err(OpenError::DamagedFile { path, what }) = check_identity_and_vote(Arc::new(RealDisk), &root)
+        && let Err(OpenError::DamagedFile { path, what }) = check_small_files(Arc::new(RealDisk), &root)
     {
         report.damaged_files.push((path, what));
     }

@@ -75,5 +75,5 @@ pub use state::settings::{CleanupPolicy, Fence, Retention, Settings, TopicChange
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{PARTITIONS_MAX, TOPICS_MAX, Topic, TopicInfo, Topics};
 pub use values::{Value, values};
-pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir};
+pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};
 pub use writer::Writer;

@@ -199,6 +199,24 @@ pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<Report, OpenError
     Ok(report)
 }
 
+/// Checks the files of the log in `dir` that belong to no segment. A node may use the log meanwhile.
+///
+/// # Errors
+/// If one of them is damaged or cannot be read, or if the file `start` of a purged log is missing.
+pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> {
+    for path in atomic_files(disk, dir)? {
+        disk.forget_cached(&path);
+        atomic_file::check(disk, &path)?;
+    }
+    // A purge writes `start` before it removes the first segment.
+    let start = crate::purge::start_path(dir);
+    let is_missing = |path: &Path| disk.exists(path).is_ok_and(|exists| !exists);
+    if is_missing(&path(dir, 0, "store")) && is_missing(&start) {
+        return Err(OpenError::DamagedFile { path: start, what: "it is missing, and so is the first segment" });
+    }
+    Ok(())
+}
+
 /// The files of `dir` that belong to no segment. All of them have the format of [`atomic_file`].
 fn atomic_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;

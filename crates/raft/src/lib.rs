@@ -92,6 +92,6 @@ pub use status::{Member, Role, Status, broker_id};
 pub use stop::StopReason;
 pub use stopped_node::StoppedNode;
 pub use storage::sync_latency::SyncLatency;
-pub use storage::vote::check_identity_and_vote;
+pub use storage::vote::check_small_files;
 pub use topics::{Topic, Topics};
 pub use types::Peer;

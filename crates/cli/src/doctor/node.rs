@@ -6,7 +6,7 @@ use crate::agent::security::{Certificates, Security};
 use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
-use seedlog_agent::{Config, FILE_DAMAGED, Program, check_identity_and_vote, finding};
+use seedlog_agent::{Config, FILE_DAMAGED, Program, check_small_files, finding};
 use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::{RealDisk, file_bytes_max};
 use seedlog_runtime::watched_files;
@@ -89,7 +89,7 @@ impl Program for Running {
             let what = format!("the node rejects a changed file, and uses its earlier content: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
         });
-        let damaged = check_identity_and_vote(Arc::new(RealDisk), &self.node.data_dir).err().map(|error| {
+        let damaged = check_small_files(Arc::new(RealDisk), &self.node.data_dir).err().map(|error| {
             let advice = "the node cannot start again: take a backup now; in a cluster, stop the node, delete its data \
                           directory and start it again";
             finding(FILE_DAMAGED, Certainty::Certain, error.to_string(), advice)

@@ -93,15 +93,16 @@ fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
 }
 
 #[test]
-fn scrub_and_doctor_name_a_removed_vote_or_identity_of_a_running_node() {
+fn scrub_and_doctor_name_a_damaged_small_file_of_a_running_node() {
     let node = Node::start_with(&[]);
     let said = |command: &[&str]| {
         let output = run(&[command, &["--addr", &node.rpc]].concat(), b"");
         (!output.status.success()).then(|| text(&[output.stdout, output.stderr].concat()))
     };
     assert_eq!(said(&["node", "scrub"]), None);
-    for file in ["groups/0/vote", "identity"] {
-        std::fs::remove_file(node.data_dir.join(file)).unwrap();
+    for (file, is_removed) in [("groups/0/vote", true), ("groups/0/start", false), ("identity", true)] {
+        let path = node.data_dir.join(file);
+        if is_removed { std::fs::remove_file(path) } else { std::fs::write(path, "damaged") }.unwrap();
         for command in [&["node", "scrub"][..], &["doctor"]] {
             assert!(said(command).is_some_and(|said| said.contains(file)), "{command:?}, {file}");
         }

@@ -76,15 +76,16 @@ impl VoteFile {
     }
 }
 
-/// Checks the two files of the data directory `root` that a running node never reads again, and that its next start
+/// Checks the small files of the data directory `root` that a running node never reads again, and that its next start
 /// needs. Blocks.
 ///
 /// # Errors
-/// If `identity` or `vote` is missing or damaged, or cannot be read.
-pub fn check_identity_and_vote(disk: Arc<dyn Disk>, root: &Path) -> Result<(), OpenError> {
+/// If `identity`, `vote`, `start` or a marker is damaged or cannot be read, or if a needed one is missing.
+pub fn check_small_files(disk: Arc<dyn Disk>, root: &Path) -> Result<(), OpenError> {
     let (identity, was_member) = DataDir::read_member(&*disk, root)?;
-    let file = VoteFile::new(disk, &DataDir::group_dir_of(root), identity);
-    file.disk.forget_cached(&file.path);
+    let dir = DataDir::group_dir_of(root);
+    seedlog_log::verify_small_files(&*disk, &dir)?;
+    let file = VoteFile::new(disk, &dir, identity);
     // A member has entries of an elected leader, so their term is at least 1.
     file.check(file.read()?.as_ref(), was_member.into())
 }
