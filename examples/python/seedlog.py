@@ -158,7 +158,9 @@ class Log:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
         node. Raises OtherHistory if that node has another record at the last offset."""
         request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=1000)
-        failing_since = record = None
+        # With the id, the tail never continues in a new topic of the same name.
+        request.topic_id = self.describe(topic).topic.id
+        failing_since, record = None, self._before(topic, partition, offset)
         while True:
             try:
                 stub = self._stub(next(self._servers))
@@ -166,8 +168,6 @@ class Log:
                     self._compare(stub, request, record)
                 for answer in stub.ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
-                    # With the id, the tail never continues in a new topic of the same name.
-                    request.topic_id = answer.topic_id
                     for record in answer.records:
                         request.offset = record.offset + 1
                         yield record
@@ -178,6 +178,15 @@ class Log:
                     raise error from None
             time.sleep(PAUSE_SECONDS)
             self._find_servers()
+
+    def _before(self, topic: str, partition: int, offset: int) -> pb.Record | None:
+        """The record before a tail's first one, if the log has it."""
+        try:
+            return self.read(topic, partition, offset - 1, 1)[0] if offset else None
+        except LogError as error:
+            if error.reason != "OFFSET_OUT_OF_RANGE":
+                raise
+            return None
 
     def _compare(self, stub, tail: pb.ConsumeRequest, last: pb.Record) -> None:
         request = pb.ConsumeRequest(topic=tail.topic, topic_id=tail.topic_id, partition=tail.partition)
