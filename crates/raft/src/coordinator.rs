@@ -1,59 +1,23 @@
 //! Runs the coordinator of the consumer groups while this node leads and is ready. The crate `groups` has the rules.
 
 use crate::error::{ProduceError, ReadError};
+use crate::group_queue::{Queued, Reply};
 use crate::leader::Leading;
-use crate::node::{Node, Reply};
+use crate::node::Node;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
 use seedlog_log::{Command, GroupChange, Outcome, Refusal};
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::mpsc;
 
 const TICK: Duration = Duration::from_millis(100);
 /// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
 /// count for the sessions.
 const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
-
-/// The memory of the requests that wait for the coordinator. Their connections may have closed, and count nothing.
-const QUEUED_BYTES_MAX: usize = 8 << 20;
-
-/// The memory of a call of another node. These calls may take an eighth of the memory.
-const FORWARDED_CALL_BYTES: usize = 24 << 10;
-
-type Queued = (Event<Reply>, OwnedSemaphorePermit);
-
-/// The requests that wait for the coordinator.
-pub struct Queue {
-    requests: mpsc::UnboundedSender<Queued>,
-    bytes: Arc<Semaphore>,
-    /// Has a permit for each call that other nodes may have open. No connection counts their memory.
-    pub forwarded: Arc<Semaphore>,
-}
-
-impl Queue {
-    pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
-        let (requests, received) = mpsc::unbounded_channel();
-        let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
-        (Queue { requests, bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)), forwarded }, received)
-    }
-
-    fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {
-        let bytes = self.bytes.clone().try_acquire_many_owned(request.bytes().min(QUEUED_BYTES_MAX) as u32);
-        let reason =
-            |_| format!("the requests that wait for the coordinator take the limit of {QUEUED_BYTES_MAX} bytes");
-        let bytes = bytes.map_err(reason).map_err(|reason| ReadError::NoQuorum { reason })?;
-        let (reply, answer) = oneshot::channel();
-        // If the task has ended, the reply is dropped.
-        let _ = self.requests.send((Event::Request(request, reply), bytes));
-        Ok(answer)
-    }
-}
 
 /// The coordinator of one term.
 struct Running {
@@ -154,18 +118,4 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
         }
     };
     Event::Proposed { group, result }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn requests_count_while_they_wait_even_if_their_callers_have_left() {
-        let (queue, mut received) = Queue::new();
-        let push = || queue.push(Request::waits_for_joins(&"g".repeat(30_000))).is_ok();
-        assert_eq!((0..1000).filter(|_| push()).count(), 274);
-        drop(received.try_recv());
-        assert!(push());
-    }
 }

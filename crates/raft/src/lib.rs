@@ -33,6 +33,7 @@ mod error;
 mod found;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
+mod group_queue;
 mod groups;
 mod held_back;
 mod journal;

@@ -27,9 +27,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
-/// For the request of a member. A dropped reply means that this node does not coordinate.
-pub(crate) type Reply = tokio::sync::oneshot::Sender<seedlog_groups::Response>;
-
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
 /// How long a shutdown waits for the open produce calls.
@@ -47,7 +44,7 @@ pub(crate) struct Group {
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
     pub forwarder: Forwarder,
-    pub coordinator: crate::coordinator::Queue,
+    pub coordinator: crate::group_queue::Queue,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
     pub queue: Queue,

@@ -134,7 +134,7 @@ impl Node {
             ended_calls,
             config,
         };
-        let (coordinator, group_requests) = coordinator::Queue::new();
+        let (coordinator, group_requests) = crate::group_queue::Queue::new();
         let node = Node {
             group: Arc::new(Group {
                 process,
