@@ -190,9 +190,16 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     // The leader trims at the ends of segments, and leaves at least half of the limit.
     let above =
         |max: u64| topic.partitions.iter().filter(|it| it.bytes > max).map(|it| it.bytes - max / 2).sum::<u64>();
-    let excess =
-        change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max).map_or(0, above);
-    let by_size = (excess > 0).then(|| format!("the oldest records, up to about {excess} bytes"));
+    let limit = change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max);
+    // After a trim, the size of a partition is an estimate, which may be far too low.
+    let is_estimated = topic.partitions.iter().any(|it| (1..it.next_offset).contains(&it.first_offset));
+    let by_size = limit.and_then(|max| match above(max) {
+        _ if is_estimated && (now.bytes_max == 0 || max < now.bytes_max) => {
+            Some(format!("the oldest records of each partition above {} (at most {records})", Size(max)))
+        }
+        0 => None,
+        excess => Some(format!("the oldest records, up to about {excess} bytes")),
+    });
     let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
     (records > 0 && !both.is_empty()).then(|| both.join(" and "))
 }
@@ -207,6 +214,11 @@ mod tests {
         let topic = Topic { partitions: vec![partition(101), partition(100)], ..Topic::default() };
         let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(100), ..Default::default() }, 0);
         assert_eq!(asked.unwrap(), "the oldest records, up to about 51 bytes");
+
+        let trimmed = seedlog_client::Partition { first_offset: 5, next_offset: 7, ..Default::default() };
+        let topic = Topic { partitions: vec![trimmed], ..Topic::default() };
+        let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(1 << 20), ..Default::default() }, 0);
+        assert_eq!(asked.unwrap(), "the oldest records of each partition above 1MiB (at most 2)");
     }
 
     #[test]
