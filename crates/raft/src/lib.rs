@@ -92,7 +92,7 @@ pub use settings::{HEARTBEAT_MS, NodeConfig};
 pub use status::{Member, Role, Status, broker_id};
 pub use stop::StopReason;
 pub use stopped_node::StoppedNode;
+pub use storage::small_files::check_small_files;
 pub use storage::sync_latency::SyncLatency;
-pub use storage::vote::check_small_files;
 pub use topics::{Topic, Topics};
 pub use types::Peer;

@@ -189,6 +189,10 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
 #[test]
 fn the_time_of_an_empty_log_does_not_make_a_new_group_idle() {
     let (node, user) = start(&["--group-retention=4s"]);
+    // Only a time count adds an entry now.
+    let last_index = || user.json("status")["members"][0]["last_index"].clone();
+    let before = last_index();
+    within(SOON, || (last_index() != before).then_some(()));
     user.must("topic delete t --yes");
     // The leader counts no time during this pause, because the log has neither records nor groups.
     std::thread::sleep(std::time::Duration::from_secs(8));

@@ -192,9 +192,8 @@ impl DiskSpace {
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
             return Ok(reservation);
         }
-        // A measurement that hangs keeps its thread after its caller has left, so it keeps its turn, too.
-        let (space, turn) = (self.clone(), self.measuring.clone().acquire_owned().await);
-        let free_bytes = seedlog_runtime::blocking(move || (space.measure(), turn).0).await;
+        let space = self.clone();
+        let free_bytes = seedlog_runtime::in_turn(self.measuring.clone(), move || space.measure()).await;
         if free_bytes > needed {
             return Ok(reservation);
         }

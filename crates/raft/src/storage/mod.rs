@@ -6,6 +6,7 @@
 //! - `state_machine.rs`: applies committed entries. `applied.rs` tells the readers.
 //! - `shared.rs`: what the files above share.
 //! - `vote.rs`: the file with the vote. `disk_space.rs`: refuses entries before the disk is full.
+//! - `small_files.rs`: checks the files that only a start reads.
 //! - `reserved.rs`: the memory and the disk space that are reserved for an entry.
 //! - `sync_latency.rs`: measures how long a sync takes.
 
@@ -17,6 +18,7 @@ pub mod recent_entries;
 mod removal;
 pub mod reserved;
 pub mod shared;
+pub mod small_files;
 pub mod state_machine;
 pub mod sync_latency;
 pub mod vote;

@@ -1,7 +1,7 @@
 //! The file with the node's vote. A node that forgets its vote could vote twice in a term.
 
 use crate::types::Vote;
-use seedlog_log::{DataDir, Identity, OpenError, atomic_file};
+use seedlog_log::{Identity, OpenError, atomic_file};
 use seedlog_runtime::disk::Disk;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -74,20 +74,6 @@ impl VoteFile {
         atomic_file::replace(&*self.disk, &self.path, MAGIC, &encode(vote, self.owner))
             .map_err(|error| format!("save the vote in {}: {error}", self.path.display()))
     }
-}
-
-/// Checks the small files of the data directory `root` that a running node never reads again, and that its next start
-/// needs. Blocks.
-///
-/// # Errors
-/// If `identity`, `vote`, `start` or a marker is damaged or cannot be read, or if a needed one is missing.
-pub fn check_small_files(disk: Arc<dyn Disk>, root: &Path) -> Result<(), OpenError> {
-    let (identity, was_member) = DataDir::read_member(&*disk, root)?;
-    let dir = DataDir::group_dir_of(root);
-    seedlog_log::verify_small_files(&*disk, &dir)?;
-    let file = VoteFile::new(disk, &dir, identity);
-    // A member has entries of an elected leader, so their term is at least 1.
-    file.check(file.read()?.as_ref(), was_member.into())
 }
 
 fn encode(vote: &Vote, owner: Identity) -> [u8; 41] {
