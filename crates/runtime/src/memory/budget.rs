@@ -71,10 +71,11 @@ impl Budget {
         (self.0 / 16 / MIB * MIB) as u64
     }
 
-    /// How many nodes a cluster with this leader may have. The leader holds up to 16 MiB for each of the others. Eight
-    /// nodes are the most voters, and one that replaces a voter.
+    /// How many nodes a cluster with this leader may have. For each of the others, the leader holds up to 16 MiB of
+    /// entries to send, and the large writes that this node forwards. The smallest budget allows three voters, and one
+    /// that replaces a voter.
     pub fn nodes(self) -> usize {
-        (self.0 / (32 * MIB)).max(8)
+        self.0 / (40 * MIB)
     }
 
     /// How many threads may run tasks. Each may decode or encode the largest message.
