@@ -18,6 +18,9 @@ pub trait Program: std::fmt::Debug + Send + Sync {
 
     /// What is wrong with the node's files and its machine. Blocks.
     fn findings(&self) -> Vec<Finding>;
+
+    /// Why the node could not start again, as it was some seconds ago. Does not block.
+    fn damaged_file(&self) -> Option<String>;
 }
 
 /// The reason of a finding about a file that the next start needs. A scrub reports it, too.

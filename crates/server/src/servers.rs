@@ -32,6 +32,7 @@ impl Service {
             if server.id == shown_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
                 server.problems = crate::findings::problems(self.monitor());
+                server.problems.extend(self.program().and_then(|program| program.damaged_file()));
                 server.held_back = self.held_back();
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);

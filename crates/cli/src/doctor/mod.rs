@@ -5,6 +5,7 @@ mod certificates;
 pub mod cluster;
 mod compare;
 mod configuration;
+mod files;
 pub mod found;
 mod machine;
 pub mod node;

@@ -1,5 +1,6 @@
 //! What this machine shows about one node, which runs here or is to run here.
 
+use super::files::SmallFiles;
 use super::space::{self, History};
 use super::{certificates, machine};
 use crate::agent::security::{Certificates, Security};
@@ -62,12 +63,13 @@ pub struct Running {
     settings: Vec<Setting>,
     logs: Logs,
     history: Arc<History>,
+    small_files: Arc<SmallFiles>,
 }
 
 impl Running {
     pub fn start(node: Node, settings: Vec<Setting>, logs: Logs) -> Arc<Running> {
-        let history = History::start(&node.data_dir);
-        Arc::new(Running { node, settings, logs, history })
+        let (history, small_files) = (History::start(&node.data_dir), SmallFiles::watch(&node.data_dir));
+        Arc::new(Running { node, settings, logs, history, small_files })
     }
 }
 
@@ -95,5 +97,9 @@ impl Program for Running {
             finding(FILE_DAMAGED, Certainty::Certain, error.to_string(), advice)
         });
         self.node.findings(Some(&self.history)).into_iter().chain(rejected).chain(damaged).collect()
+    }
+
+    fn damaged_file(&self) -> Option<String> {
+        self.small_files.damage()
     }
 }

@@ -93,7 +93,7 @@ fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
 }
 
 #[test]
-fn scrub_and_doctor_name_a_damaged_small_file_of_a_running_node() {
+fn scrub_doctor_and_status_name_a_damaged_small_file_of_a_running_node() {
     let node = Node::start_with(&[]);
     let said = |command: &[&str]| {
         let output = run(&[command, &["--addr", &node.rpc]].concat(), b"");
@@ -106,5 +106,6 @@ fn scrub_and_doctor_name_a_damaged_small_file_of_a_running_node() {
         for command in [&["node", "scrub"][..], &["doctor"]] {
             assert!(said(command).is_some_and(|said| said.contains(file)), "{command:?}, {file}");
         }
+        crate::cluster::within(crate::node::SOON, || said(&["status"]).filter(|said| said.contains(file)));
     }
 }
