@@ -56,15 +56,15 @@ pub struct Delete {
 
 pub async fn trim(args: Trim, format: Output) -> Exit {
     let Opened { addr, client, topic, .. } = args.topic.open().await?;
-    let (number, &Partition { first_offset, next_offset, bytes, .. }) = partition(&topic, args.partition)?;
+    let (number, &Partition { first_offset, next_offset, .. }) = partition(&topic, args.partition)?;
     if args.offset > next_offset {
         return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
     }
     let deleted = args.offset.saturating_sub(first_offset);
     if deleted > 0 && !args.yes {
-        // The log knows the size of all records together.
-        let share = u128::from(bytes) * u128::from(deleted) / u128::from(next_offset - first_offset);
-        confirm(&format!("{}, about {share} bytes", counted(deleted, "record")))?;
+        // The log does not know the size of single records.
+        let all = counted(next_offset - first_offset, "record");
+        confirm(&format!("{deleted} of the {all} of the partition"))?;
     }
     let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
@@ -79,7 +79,9 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
     let Opened { addr, client, topic, .. } = args.topic.open().await?;
     let what = |topic: &Topic| {
         let records = counted(show::records(topic), "record");
-        format!("the topic {:?} and its {records}, about {} bytes", topic.name, show::bytes(topic))
+        let size =
+            if show::is_estimated(topic) { String::new() } else { format!(", about {} bytes", show::bytes(topic)) };
+        format!("the topic {:?} and its {records}{size}", topic.name)
     };
     if !args.yes {
         confirm(&what(&topic))?;

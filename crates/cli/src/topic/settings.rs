@@ -191,10 +191,8 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     let above =
         |max: u64| topic.partitions.iter().filter(|it| it.bytes > max).map(|it| it.bytes - max / 2).sum::<u64>();
     let limit = change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max);
-    // After a trim, the size of a partition is an estimate, which may be far too low.
-    let is_estimated = topic.partitions.iter().any(|it| (1..it.next_offset).contains(&it.first_offset));
     let by_size = limit.and_then(|max| match above(max) {
-        _ if is_estimated && (now.bytes_max == 0 || max < now.bytes_max) => {
+        _ if show::is_estimated(topic) && (now.bytes_max == 0 || max < now.bytes_max) => {
             Some(format!("the oldest records of each partition above {} (at most {records})", Size(max)))
         }
         0 => None,

@@ -97,6 +97,11 @@ pub fn bytes(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.bytes).sum()
 }
 
+/// Whether [`bytes`] is an estimate. A trim assumes that all records have one size, so the estimate may be far off.
+pub fn is_estimated(topic: &Topic) -> bool {
+    topic.partitions.iter().any(|it| (1..it.next_offset).contains(&it.first_offset))
+}
+
 pub fn fencing_json(fencing: Fencing) -> Value {
     json!({ "token": fencing.token, "required": fencing.required })
 }

@@ -13,7 +13,7 @@ fn without_a_terminal_nothing_is_deleted_without_yes() {
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
     let limits = json_of(&node, &["topic", "set", "default", "--max-age", "7d"]);
     for (args, amount) in [
-        (&["topic", "trim", "default", "2"][..], "to delete 2 records, about "),
+        (&["topic", "trim", "default", "2"][..], "to delete 2 of the "),
         (&["topic", "set", "default", "--max-bytes", "10"], "to delete the oldest records, up to about "),
         (&["topic", "set", "default", "--max-age", "1s"], "to delete the records older than 1s (at most 2)"),
     ] {
