@@ -35,7 +35,7 @@ Examples:
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
 pub struct Mirror {
     /// Servers of the source cluster, separated by commas; one that answers is enough
-    #[arg(long, value_name = "HOST:PORT,..", required = true, value_delimiter = ',')]
+    #[arg(long, value_name = "HOST:PORT,..", required = true, value_delimiter = ',', value_parser = server_addr)]
     pub from: Vec<String>,
 
     /// Servers of the destination cluster, separated by commas; one that answers is enough

@@ -20,6 +20,9 @@ Examples:
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&connection).await?;
+    if connection.addr.len() > 1 {
+        eprintln!("seedlog: checking only the node at {addr}");
+    }
     let failed = |error| Failure::call(&addr, error);
     // The size on disk includes preallocated space, so the bar may end a little early.
     let length = client.list_topics().await.map_err(failed)?.bytes;
@@ -34,6 +37,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     bar.finish_and_clear();
     let ScrubResponse { bytes, damaged_segments, repaired_segments, lost, .. } = &scrubbed;
     let as_json = json!({
+        "addr": addr,
         "bytes": bytes,
         "damaged_segments": damaged_segments,
         "repaired_segments": repaired_segments,
