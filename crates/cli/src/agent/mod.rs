@@ -58,7 +58,8 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
     };
     let telemetry = settings.telemetry().start(&mut config).await?;
     let node = Node::new(&config, Some(&settings.security()))?;
-    config.program = Some(Running::start(node, print::settings(&settings.shown), logs));
+    let running = Running::start(node, print::settings(&settings.shown), logs);
+    config.program = Some(running.clone());
     let (data_dir, node_name) = (config.data_dir.clone(), config.node_name.clone());
     let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
     let started = node::start(config, &mut signals).await.map_err(|error| match &error {
@@ -67,6 +68,7 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
         _ => error.into(),
     });
     let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };
+    running.watch_files();
     telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready)).await
 }
 

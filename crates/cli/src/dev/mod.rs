@@ -118,9 +118,11 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
     }
     let telemetry = args.telemetry.settings().start(&mut config).await.map_err(Failure::usage)?;
     let checked = doctor::node::Node::new(&config, security.as_ref())?;
-    config.program = Some(doctor::node::Running::start(checked, Vec::new(), logs));
+    let running = doctor::node::Running::start(checked, Vec::new(), logs);
+    config.program = Some(running.clone());
     let Some(agent) = node::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
     let print_ready = |agent: &Agent| print_ready(agent, &dir, secured.as_ref(), format);
+    running.watch_files();
     telemetry.during(&agent, node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), print_ready)).await
 }
 

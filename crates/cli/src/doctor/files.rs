@@ -15,11 +15,9 @@ const EVERY: Duration = Duration::from_secs(3);
 pub struct SmallFiles(Mutex<Option<String>>);
 
 impl SmallFiles {
-    /// Checks the data directory `dir` until the result is dropped.
-    pub fn watch(dir: &Path) -> Arc<SmallFiles> {
-        let files = Arc::new(SmallFiles::default());
-        drop(seedlog_runtime::spawn(check(Arc::downgrade(&files), dir.to_owned())));
-        files
+    /// Checks the data directory `dir` of a started node until this value is dropped.
+    pub fn watch(self: &Arc<SmallFiles>, dir: &Path) {
+        drop(seedlog_runtime::spawn(check(Arc::downgrade(self), dir.to_owned())));
     }
 
     pub fn damage(&self) -> Option<String> {
@@ -28,15 +26,12 @@ impl SmallFiles {
 }
 
 async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
-    // The files of a new node do not exist yet.
-    let mut were_sound = false;
     loop {
         let dir = dir.clone();
         let checked = blocking(move || check_small_files(Arc::new(RealDisk), &dir)).await;
         let Some(files) = files.upgrade() else { return };
-        were_sound |= checked.is_ok();
         let damage = match checked {
-            Err(OpenError::DamagedFile { path, what }) if were_sound => {
+            Err(OpenError::DamagedFile { path, what }) => {
                 Some(format!("the node cannot start again, because {} is damaged: {what}", path.display()))
             }
             // A lack of file descriptors, for example, is no damage.
@@ -47,6 +42,6 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
             tracing::error!("{damage}; see `seedlog doctor`");
         }
         drop(files);
-        clock::sleep(if were_sound { EVERY } else { EVERY / 10 }).await;
+        clock::sleep(EVERY).await;
     }
 }

@@ -68,8 +68,13 @@ pub struct Running {
 
 impl Running {
     pub fn start(node: Node, settings: Vec<Setting>, logs: Logs) -> Arc<Running> {
-        let (history, small_files) = (History::start(&node.data_dir), SmallFiles::watch(&node.data_dir));
-        Arc::new(Running { node, settings, logs, history, small_files })
+        let history = History::start(&node.data_dir);
+        Arc::new(Running { node, settings, logs, history, small_files: Arc::default() })
+    }
+
+    /// Call this when the node has started: the files of a new node do not exist before.
+    pub fn watch_files(&self) {
+        self.small_files.watch(&self.node.data_dir);
     }
 }
 
