@@ -173,7 +173,7 @@ impl Monitor {
         if stuck.contains(&seen.id) || !is_majority_without(&seen, &stuck) {
             return Some(Unready::ReplicationStuck { stuck: stuck.iter().map(name).collect() });
         }
-        if leader.as_ref().is_some_and(|last| self.node.peers().contact().is_unreachable(last.leader)) {
+        if leader.is_some() && self.node.peers().contact().is_leader_unreachable() {
             return Some(Unready::LeaderUnreachable);
         }
         let (contact, longest) = (self.node.peers().contact(), self.node.config().leader_wait_max);
@@ -239,6 +239,16 @@ impl Monitor {
         let mut missing = self.silent_voters(&seen);
         missing.insert(seen.id);
         is_majority_without(&seen, &missing)
+    }
+
+    /// Whether a majority of the voters answers this leader, and says that its own calls do not reach the leader.
+    pub(crate) fn is_unreachable_for_a_majority(&self) -> bool {
+        let cannot_call = self.node.peers().contact().cannot_call();
+        let metrics = self.node.raft().metrics();
+        let seen = metrics.borrow_watched();
+        let voters = seen.membership_config.membership().voter_ids();
+        let others = voters.filter(|voter| !cannot_call.contains(voter) || !self.is_reachable(*voter));
+        seen.state == ServerState::Leader && is_majority_without(&seen, &others.collect())
     }
 
     /// The disk of a follower, if this node leads and the followers with full disks leave it no majority for records.

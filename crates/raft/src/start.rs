@@ -178,7 +178,7 @@ fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));
     drop(spawn(transfer::on_damage(node.clone())));
-    drop(spawn(transfer::on_stalled_disk(node.clone())));
+    drop(spawn(transfer::on_stall_or_firewall(node.clone())));
     drop(spawn(scrub::run(node.clone())));
     drop(spawn(tail_recovery::run(node.clone())));
     drop(spawn(ready::run(node.clone())));

@@ -1,6 +1,6 @@
 //! A leader with a full disk transfers its leadership to a voter with free space. A leader with a damaged log transfers
 //! it to a voter with the whole log, unless the repair is quick. A leader whose disk finishes no write does the same if
-//! the other voters are a majority without it.
+//! the other voters are a majority without it, and so does a leader that a majority cannot call.
 //!
 //! A leader with a full disk asks each voter for its free space at that moment and remembers nothing. If no voter has space, the
 //! leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
@@ -70,8 +70,9 @@ pub async fn on_damage(node: Node) {
     }
 }
 
-/// Transfers the leadership while the disk is stalled. Runs until the node stops.
-pub async fn on_stalled_disk(node: Node) {
+/// Transfers the leadership while the disk is stalled, or while the voters cannot call this node. Runs until the node
+/// stops.
+pub async fn on_stall_or_firewall(node: Node) {
     let (mut was_stalled, mut pause) = (false, node.config().heartbeat);
     loop {
         select! {
@@ -89,6 +90,13 @@ pub async fn on_stalled_disk(node: Node) {
                 select! {
                     _ = node.stopped() => return,
                     () = transfer_from_stalled_disk(&node) => {}
+                }
+                pause = PAUSE;
+            }
+            (false, None) if node.monitor().is_unreachable_for_a_majority() => {
+                tracing::warn!("most voters hear this leader, but cannot call it: transferring the leadership");
+                if let Err(error) = node.membership().transfer_here(None).await {
+                    tracing::warn!(%error, "the transfer of the leadership failed");
                 }
                 pause = PAUSE;
             }

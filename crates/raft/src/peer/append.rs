@@ -48,8 +48,11 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
             let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
             v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
         });
+        let cannot_call = stopped.peers().contact().is_leader_unreachable();
         match result {
-            Ok(result) => Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, ..wire::appended(&result) }),
+            Ok(result) => {
+                Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, cannot_call, ..wire::appended(&result) })
+            }
             Err(fatal) => Err(Status::unavailable(stopped.stopped_by(&fatal).to_string())),
         }
     });

@@ -24,6 +24,8 @@ struct Inner {
     unreachable: Option<Vote>,
     /// The followers whose last answer said that their disk is full.
     full: BTreeMap<u64, NoSpace>,
+    /// The followers whose last answer said that their own calls do not reach this node.
+    cannot_call: BTreeSet<u64>,
     hints: LeaderHints,
     behind: Behind,
 }
@@ -56,8 +58,9 @@ pub struct FromLeader {
 
 impl Contact {
     pub fn new() -> Contact {
-        let (answers, full, hints, behind) = Default::default();
-        let inner = Inner { since: clock::now(), answers, leader: None, unreachable: None, full, hints, behind };
+        let (answers, full, cannot_call, hints, behind) = Default::default();
+        let inner =
+            Inner { since: clock::now(), answers, leader: None, unreachable: None, full, cannot_call, hints, behind };
         Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -80,6 +83,16 @@ impl Contact {
 
     pub fn full(&self) -> BTreeMap<u64, NoSpace> {
         self.lock().full.clone()
+    }
+
+    /// Notes whether a follower says that its own calls fail.
+    pub fn note_calls(&self, node_id: u64, cannot_call: bool) {
+        let followers = &mut self.lock().cannot_call;
+        _ = if cannot_call { followers.insert(node_id) } else { followers.remove(&node_id) };
+    }
+
+    pub fn cannot_call(&self) -> BTreeSet<u64> {
+        self.lock().cannot_call.clone()
     }
 
     /// Notes a request of `leader`. A request of an earlier leader counts for nothing.
@@ -109,8 +122,10 @@ impl Contact {
         self.lock().unreachable = leader;
     }
 
-    pub fn is_unreachable(&self, leader: Vote) -> bool {
-        self.lock().unreachable == Some(leader)
+    /// Whether this node's calls do not reach the newest leader.
+    pub fn is_leader_unreachable(&self) -> bool {
+        let inner = self.lock();
+        inner.leader.as_ref().is_some_and(|last| inner.unreachable == Some(last.leader))
     }
 
     /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node, so

@@ -1,8 +1,9 @@
 //! Notices that a follower's calls do not reach a leader whose own calls arrive, as behind a firewall. Such a follower
 //! replicates, but it can neither forward a write nor confirm a read.
 //!
-//! A gap: the leader keeps the leadership even if no follower reaches it. The simulation cannot cut only the
-//! connections that one side opens, so only real processes test the failure.
+//! The follower tells the leader, which transfers the leadership if a majority cannot call it.
+//!
+//! A gap: the simulation cannot cut only the connections that one side opens, so only real processes test the failure.
 
 use crate::node::Node;
 use seedlog_runtime::clock;

@@ -73,6 +73,20 @@ fn a_follower_that_cannot_call_its_leader_is_not_ready() {
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_leader_that_no_follower_can_call_hands_over() {
+    in_a_network(|| {
+        let cluster = Cluster::form();
+        let leader = cluster.leader();
+        let followers = cluster.others(leader);
+        followers.iter().for_each(|follower| cluster.block_calls(*follower, leader));
+        let leads = |number: &usize| cluster.metrics(*number).get("is_leader") == 1.0;
+        let next = eventually("a follower leads", || followers.into_iter().find(leads));
+        must(&["produce", "--addr", &cluster.address(next)], b"a");
+    });
+}
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn a_follower_that_gets_only_heartbeats_is_not_ready() {
     let cut = |cluster: &Cluster, follower, leader| {
         cluster.drop_large_packets(follower);
