@@ -227,3 +227,17 @@ fn a_group_that_waits_for_a_member_says_so() {
     let _waiting = follow(&other, "consume -t t -g g -f");
     within(SOON, || (user.json("group describe g")["is_rebalancing"] == true).then_some(()));
 }
+
+#[test]
+fn a_member_without_partitions_ends_when_its_topic_is_deleted() {
+    let (node, user) = start(&[]);
+    let users = [(); 3].map(|()| User::of(&node.rpc));
+    let mut members = users.each_ref().map(|user| follow(user, "consume -t t -g g -f"));
+    let has_all =
+        || user.must("group list").lines().any(|line| line.split_whitespace().take(3).eq(["g", "stable", "3"]));
+    within(SOON, || has_all().then_some(()));
+    user.must("topic delete t --yes");
+    for member in &mut members {
+        assert!(!within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
+    }
+}

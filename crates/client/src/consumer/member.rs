@@ -184,6 +184,10 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 /// partitions at once. So a partition that has no offset later was added since, and all its records are new.
 async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
     if added.is_empty() {
+        // A member without partitions reads nothing, so only this call notices that the topic is gone.
+        if shared.progress.borrow().partitions.is_empty() {
+            shared.cluster.committed(&shared.group).await?;
+        }
         return Ok(Vec::new());
     }
     let (mut starts, mut positions, mut others) = (Vec::new(), Vec::new(), Vec::new());
