@@ -3,7 +3,7 @@
 use crate::certs::files::{self, New};
 use crate::connect::Connection;
 use crate::doctor::{self, cluster};
-use crate::failure::Exit;
+use crate::failure::{Exit, Failure};
 use crate::moment::shown;
 use crate::output::{self, Output};
 use crate::status;
@@ -16,7 +16,8 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The file has what `seedlog doctor` and `seedlog status` say, and of each node that answers the settings, the
-newest log lines and the metrics. It has addresses and names of files, but no keys and no records.
+newest log lines and the metrics. It has addresses and names of files, but no keys and no records. The exit
+code is 1 if no node gives its data.
 
 Examples:
   seedlog debug bundle
@@ -52,5 +53,8 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
     // Only the user may read the log lines, until the user sends them.
     files::write(&[New::secret(path.clone(), text)], args.force)?;
     let path = path.display();
+    if answers.is_empty() {
+        return Err(Failure::new(format!("no node has given its data, so {path} has only the findings")));
+    }
     output::result(format, &json!({ "file": path.to_string(), "nodes": answers.len() }), &format!("{path}\n"))
 }

@@ -109,3 +109,12 @@ fn scrub_doctor_and_status_name_a_damaged_small_file_of_a_running_node() {
         crate::cluster::within(crate::node::SOON, || said(&["status"]).filter(|said| said.contains(file)));
     }
 }
+
+#[test]
+fn a_bundle_without_the_data_of_any_node_is_no_success() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bundle");
+    let output = run(&["debug", "bundle", file.to_str().unwrap(), "--addr", "127.0.0.1:1"], b"");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(std::fs::read_to_string(file).unwrap().contains("127.0.0.1:1"));
+}
