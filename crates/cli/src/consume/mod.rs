@@ -2,6 +2,7 @@
 
 pub mod args;
 mod format;
+mod in_turn;
 mod member;
 mod show;
 mod source;

@@ -1,10 +1,11 @@
 //! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
 
+use super::in_turn::{InTurn, Part};
 use super::start::StartAt;
 use crate::failure::Failure;
 use crate::topic;
 use seedlog_client::{
-    ApiError, Cluster, ClusterTail, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
+    ApiError, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
 };
 use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
@@ -19,20 +20,9 @@ pub struct Source {
 }
 
 enum Tails {
-    /// One partition after the other. A tail connects when its turn comes.
-    InTurn(VecDeque<Part>),
+    InTurn(Box<InTurn>),
     /// All partitions at once, also those that the topic gets later.
     Together(Box<TopicTail>),
-}
-
-/// What is left to read of a partition.
-struct Part {
-    number: u32,
-    tail: ClusterTail,
-    /// `None` with `--follow`.
-    end: Option<u64>,
-    /// The user wants the earliest record, whichever this is when the partition's turn comes.
-    seeks_earliest: bool,
 }
 
 impl Source {
@@ -101,7 +91,7 @@ impl Source {
             let (tail, end) = (cluster.tail(start), (!follow).then_some(end));
             parts.push_back(Part { number, tail, end, seeks_earliest: from == StartAt::Earliest });
         }
-        Ok(source(Tails::InTurn(parts)))
+        Ok(source(Tails::InTurn(Box::new(InTurn::new(cluster, parts)))))
     }
 
     /// Waits for the next record. `None` is the end.
@@ -110,7 +100,7 @@ impl Source {
     /// If no node answers in time, or if the next record or the topic was deleted.
     pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
         let next = match &mut self.tails {
-            Tails::InTurn(parts) => next_in_turn(parts).await,
+            Tails::InTurn(parts) => parts.next().await,
             Tails::Together(tail) => tail.next().await.map(Some),
         };
         if let Ok(Some(record)) = &next {
@@ -148,29 +138,6 @@ impl Source {
         let flags = flags.join(" or ");
         Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {flags} continues from here"))
     }
-}
-
-async fn next_in_turn(parts: &mut VecDeque<Part>) -> Result<Option<Record>, TailError> {
-    while let Some(part) = parts.front_mut() {
-        if part.end.is_some() && part.tail.offset() >= part.end {
-            parts.pop_front();
-            continue;
-        }
-        let next = part.tail.next().await;
-        // A tail that has waited at the end has missed the trimmed records.
-        let may_seek = part.seeks_earliest && (part.end.is_some() || part.tail.offset().is_none());
-        match next {
-            Ok(record) => {
-                part.seeks_earliest = false;
-                return Ok(Some(record));
-            }
-            Err(error) => match error.out_of_range() {
-                Some(kept) if may_seek && part.tail.offset() < Some(kept.start) => part.tail.seek(kept.start),
-                _ => return Err(TailError { partition: Some(part.number), error }),
-            },
-        }
-    }
-    Ok(None)
 }
 
 /// The offset of the first record appended at `since_ms` or later, if there is one.

@@ -70,6 +70,41 @@ fn a_reader_whose_records_were_trimmed_is_told_an_offset_that_exists() {
 }
 
 #[test]
+fn a_reader_of_several_partitions_notices_a_trim_and_another_history_before_a_later_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
+    let port = crate::cluster::free_ports().0.to_string();
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let mut node = start(&data);
+    let rpc = node.rpc.clone();
+    json_of(&node, &["topic", "create", "t", "--partitions=2"]);
+    must(&["produce", "-tt", "-p1", "--addr", &rpc], b"a\nb\nc\n");
+    assert_eq!(node.terminate(), Some(0));
+    assert!(std::process::Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    let node = start(&data);
+    // The reader has this record whole, and waits for its stdout.
+    must(&["produce", "-tt", "-p0", "--addr", &rpc], "x".repeat(500_000).as_bytes());
+    let begin = || {
+        let mut consume = seedlog(&["consume", "-tt", "--timeout=30s", "--addr", &rpc]);
+        let mut reader = consume.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        reader
+    };
+    let (first, second) = (begin(), begin());
+
+    json_of(&node, &["topic", "trim", "t", "2", "-p1", "--yes"]);
+    let output = first.wait_with_output().unwrap();
+    let stderr = text(&output.stderr);
+    assert!(output.status.success() && output.stdout.ends_with(b"x\nc\n"), "{stderr}");
+    assert!(stderr.contains("deleted the offsets 0..2"), "{stderr}");
+
+    node.kill();
+    let _node = start(&copy);
+    let output = second.wait_with_output().unwrap();
+    assert!(output.status.code() == Some(1) && output.stdout.ends_with(b"x\n"), "{}", text(&output.stderr));
+}
+
+#[test]
 fn a_closed_stdin_is_no_empty_input() {
     let node = Node::start_with(&[]);
     for args in [&["produce"][..], &["produce", "--whole"]] {

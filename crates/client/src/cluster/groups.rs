@@ -5,10 +5,19 @@ use super::last_read::LastRead;
 use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
-use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset};
+use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset, Record};
 use std::time::Duration;
 
 impl Cluster {
+    /// Checks that the topic still has a record that was read earlier. A tail does this by itself; a reader that goes on
+    /// with another tail needs this call. A trimmed record cannot be compared, and passes.
+    ///
+    /// # Errors
+    /// [`Error::OtherHistory`] if the cluster's data has gone back to a copy without this record, and those of a read.
+    pub async fn check_history(&self, read: &Record) -> Result<(), Error> {
+        self.partition(read.partition).check_last_read(LastRead::of(read)).await
+    }
+
     /// [`LastRead::check`] at any node, for a member that joins again.
     pub(crate) async fn check_last_read(self, last: LastRead) -> Result<(), Error> {
         self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
