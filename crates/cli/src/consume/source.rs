@@ -69,7 +69,15 @@ impl Source {
         if follow && partition.is_none() && topic.name != DEFAULT_TOPIC {
             let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
             for (number, partition) in chosen {
-                if let Start::Offset(offset) = start(partition) {
+                let offset = match start(partition) {
+                    // The partition's turn may come much later, and only a read at an offset notices a trim.
+                    Start::Time(ms) if ms <= partition.last_time_ms => {
+                        first_since(&cluster.partition(number), ms).await.map_err(failed)?
+                    }
+                    Start::Offset(offset) => Some(offset),
+                    _ => None,
+                };
+                if let Some(offset) = offset {
                     tail.seek(number, offset);
                 }
             }

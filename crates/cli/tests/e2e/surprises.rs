@@ -105,6 +105,27 @@ fn a_reader_of_several_partitions_notices_a_trim_and_another_history_before_a_la
 }
 
 #[test]
+fn a_tail_of_many_partitions_notices_a_trim_of_one_that_it_has_not_begun() {
+    let node = Node::start_with(&[]);
+    json_of(&node, &["topic", "create", "t", "--partitions=40"]);
+    for partition in 0..40 {
+        let lines = format!("{}\nlast\n", "x".repeat(100_000));
+        must(&["produce", "-tt", &format!("-p{partition}"), "--addr", &node.rpc], lines.as_bytes());
+    }
+    let readers = ["earliest", "-1h"].map(|from| {
+        let mut consume = seedlog(&["consume", "-tt", "-f", "-n79", "--from", from, "--addr", &node.rpc]);
+        let mut reader = consume.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        reader
+    });
+    json_of(&node, &["topic", "trim", "t", "1", "-p39", "--yes"]);
+    for (reader, said) in readers.into_iter().zip(["deleted the offsets 0..1", "the records 0..1 were trimmed"]) {
+        let stderr = text(&reader.wait_with_output().unwrap().stderr);
+        assert!(stderr.contains(said), "{stderr}");
+    }
+}
+
+#[test]
 fn a_closed_stdin_is_no_empty_input() {
     let node = Node::start_with(&[]);
     for args in [&["produce"][..], &["produce", "--whole"]] {

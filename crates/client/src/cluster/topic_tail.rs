@@ -299,6 +299,10 @@ impl TopicTail {
         match read {
             Ok(batches) => {
                 let end = crate::tail::end_of(&batches, place.read_from.offset())?;
+                let first = batches[0].first_offset + u64::from(batches[0].skip);
+                if let (Start::Earliest, Some(earlier)) = (place.read_from, place.read_to.filter(|it| *it < first)) {
+                    tracing::warn!(partition, "the log has deleted the offsets {earlier}..{first} before this read");
+                }
                 (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
                 place.answered = Some(answered);
                 let last = batches.last().and_then(|batch| LastRead::in_batch(batch, end - 1));
