@@ -7,7 +7,7 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use crate::until::Until;
 use rand::Rng as _;
-use seedlog_log::{Checkpoint, Config, Entry, TopicInfo, WriteError, Writer};
+use seedlog_log::{Checkpoint, Config, Entry, PartitionId, TopicInfo, WriteError, Writer};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
@@ -66,17 +66,26 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
             "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
         )));
     }
-    let (at, mut last) = match (&until, chunks.last()) {
+    let (mut at, mut last) = match (&until, chunks.last()) {
         (_, None) => return Err(Error::NoBackup { target: target.to_string() }),
         (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),
         (Some(until), Some(_)) => until.find(target, &chunks).await?,
     };
-    let first = first_needed(target, &chunks[..=at], &last.after).await?;
-    let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
-    let whole_from: BTreeMap<_, _> = last.after.lacking(&start).into_iter().collect();
-    let lacking =
-        Offsets::of_each(&last.after.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
-    let lacking = lacking.into_iter().map(|(_, offsets)| offsets).collect();
+    let (first, start, lacking) = loop {
+        let first = first_needed(target, &chunks[..=at], &last.after).await?;
+        let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
+        let lacking = lacking(&start, &last.after);
+        // A deletion lets the log remove old segments at once, so the backup often has a gap before it.
+        if let (Some(Until::Deletion(name)), Some(gap)) = (&until, last_gap(&chunks[..=at]))
+            && lacking.iter().any(|it| it.topic == *name)
+            && let earlier = chunks[gap].read(target).await?
+            && ends(&earlier.after, name) == ends(&last.after, name)
+        {
+            (at, last) = (gap, earlier);
+        } else {
+            break (first, start, lacking);
+        }
+    };
     if let Some(trim) = last.after.trim_of_lacking(&start) {
         last.after.apply(&trim).expect("an encoded command decodes");
         last.entries.push(trim);
@@ -90,6 +99,11 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
 }
 
 impl Plan<'_> {
+    /// See [`Restored::lacking`].
+    pub fn lacking(&self) -> &[Offsets] {
+        &self.restored.lacking
+    }
+
     /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use the
     /// log before it belongs to a cluster.
     ///
@@ -113,11 +127,28 @@ impl Plan<'_> {
     }
 }
 
+/// The records that the cluster had at `end`, and that a log from `start` to `end` does not have.
+fn lacking(start: &Checkpoint, end: &Checkpoint) -> Vec<Offsets> {
+    let whole_from: BTreeMap<_, _> = end.lacking(start).into_iter().collect();
+    let lacking = Offsets::of_each(&end.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
+    lacking.into_iter().map(|(_, offsets)| offsets).collect()
+}
+
+/// The id and the next offset of each partition of the topic `name`.
+fn ends(at: &Checkpoint, name: &str) -> Vec<(PartitionId, u64)> {
+    let topic = at.state.topics.find(name).and_then(|id| at.state.topics.info(id));
+    topic.iter().flat_map(|topic| &topic.partitions).map(|it| (it.id, it.next_offset)).collect()
+}
+
+/// The number of the last chunk after which entries are missing.
+fn last_gap(chunks: &[ChunkInfo]) -> Option<usize> {
+    chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index)
+}
+
 /// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`, or a gap
 /// follows them. Reads a few chunks in a binary search.
 async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
-    let gap = chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index);
-    let (mut low, mut high) = (gap.map_or(0, |before| before + 1), chunks.len());
+    let (mut low, mut high) = (last_gap(chunks).map_or(0, |before| before + 1), chunks.len());
     while high - low > 1 {
         let middle = low.midpoint(high);
         match chunks[middle].read(target).await {

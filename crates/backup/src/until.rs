@@ -23,7 +23,8 @@ pub enum Until {
     },
     /// The log has only what happened before this time, in milliseconds since 1970.
     Time(u64),
-    /// The log ends just before the last deletion of a topic with this name. An error if the backup may lack it.
+    /// The log ends just before the last deletion of a topic with this name. An error if the backup may lack it. If a
+    /// gap of the backup lies between the topic's last record and its deletion, the log may end before this gap.
     Deletion(String),
 }
 

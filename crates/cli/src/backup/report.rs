@@ -42,10 +42,15 @@ pub fn offsets_json(all: &[Offsets]) -> Value {
 
 /// Warns with `what`, and lists the offsets below it.
 pub fn warn(what: &str, all: &[Offsets]) {
+    print_message("WARN", listed(what, all));
+}
+
+/// `what`, and the offsets below it.
+pub fn listed(what: &str, all: &[Offsets]) -> String {
     let mut lines = vec![what.to_owned()];
     lines.extend(all.iter().take(NAMED_MAX).map(ToString::to_string));
     if all.len() > NAMED_MAX {
         lines.push(format!("and {} more ranges of offsets", all.len() - NAMED_MAX));
     }
-    print_message("WARN", lines.join("\n  "));
+    lines.join("\n  ")
 }

@@ -55,6 +55,10 @@ pub struct Restore {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["until_offset", "until_time"])]
     pub until_deletion: Option<String>,
 
+    /// Restore also if records that the cluster had at the chosen moment are then missing
+    #[arg(long)]
+    pub partial: bool,
+
     /// The name that the node will have, as for `seedlog agent` [default: the name of this machine]
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
@@ -72,6 +76,12 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
     let plan =
         plan(&mut target, offset.or(time).or(args.until_deletion.map(Until::Deletion))).await.map_err(Failure::new)?;
+    if !(plan.lacking().is_empty() || args.partial) {
+        let what = "nothing was restored: the cluster deleted a part of its log before a backup had it. Choose another \
+                    moment, or use --partial for a log without these records (`seedlog backup verify` shows whether \
+                    the backup has them):";
+        return Err(Failure::new(report::listed(what, plan.lacking())));
+    }
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let begun = blocking({
@@ -88,9 +98,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
 
     let Restored { cluster_id: old, topics, lacking, time_ms } = restored;
     if !lacking.is_empty() {
-        let why = "the cluster deleted a part of its log before a backup had it; \
-                   the backup may have older ones of these records for an earlier --until-time";
-        report::warn(&format!("the restored log lacks records that the cluster had at that time: {why}"), &lacking);
+        report::warn("the restored log lacks records that the cluster had at that time:", &lacking);
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
         let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));

@@ -233,7 +233,8 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
         assert_eq!(ranges(target), json!([{ "first_offset": first_kept, "next_offset": 40 }]));
         // Before the trim, the cluster had records that no backup has.
         fs::remove_dir_all(&restored).unwrap();
-        let warned = text(&run(&["backup", "restore", target, &restored, "--until-offset", "40"], b"").stderr);
+        let warned =
+            text(&run(&["backup", "restore", target, &restored, "--until-offset=40", "--partial"], b"").stderr);
         assert!(warned.contains(&format!("offsets 0..{first_kept} in partition 0 of \"default\"")), "{warned}");
         let untrimmed = start(&restored);
         assert_eq!(offsets(&untrimmed.rpc), (first_kept, 40));

@@ -61,6 +61,36 @@ fn a_deletion_that_the_log_removed_between_two_backups_is_the_last_one_all_the_s
 }
 
 #[test]
+fn a_restore_after_a_gap_has_the_records_of_a_deleted_topic_or_fails() {
+    let scratch = Scratch::new();
+    let node = Node::agent(&["--data-dir", &scratch.path("node"), "--bootstrap", "--segment-bytes-max=1MiB"], &[]);
+    let target = scratch.path("backup");
+    at(&node, "produce -t orders -m old");
+    at(&node, "topic create visits");
+    backup(&target, &node.rpc);
+    for _ in 0..4 {
+        must(&["produce", "-t", "visits", "--addr", &node.rpc], "x".repeat(600_000).as_bytes());
+    }
+    at(&node, "produce -t visits -m last");
+    at(&node, "topic trim visits 4 --yes");
+    at(&node, "topic delete orders --yes");
+    // A trim returns when the old segments are gone.
+    at(&node, "topic trim default 0");
+    backup(&target, &node.rpc);
+
+    let dir = scratch.path("deletion");
+    must(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
+    assert_eq!(at(&start(&dir), "consume -t orders"), "old\n");
+
+    let dir = scratch.path("offset");
+    let restore = ["backup", "restore", &target, &dir, "--until-offset=5", "-tvisits"];
+    let said = refused(&restore);
+    assert!(said.contains("offsets 0..1 in partition 0 of \"orders\"") && !std::fs::exists(&dir).unwrap(), "{said}");
+    must(&[&restore[..], &["--partial"]].concat(), b"");
+    assert!(at(&start(&dir), "consume -t visits").ends_with("last\n"));
+}
+
+#[test]
 fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
     let (node, scratch) = (Node::start_with(&[]), Scratch::new());
     let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
