@@ -18,6 +18,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 /// After this many entries, callers and readers learn about the progress.
 const PUBLISH_EVERY: usize = 256;
+/// The outcome of a change of a topic has all its partitions. It does not wait for later entries if it has more than so
+/// many, because hundreds of such changes are committed at once when a lost majority returns.
+const WAITING_PARTITIONS_MAX: usize = 100;
 
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
@@ -123,12 +126,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let folded = self.fold(&entry);
             let outcome = folded.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
             last = Some(entry.id.index);
+            let is_large = matches!(&outcome, Outcome::Topic(topic) if topic.partitions.len() > WAITING_PARTITIONS_MAX);
             if let Some(responder) = responder {
                 proposed_here = true;
                 answers.push((responder, outcome));
             }
             applied += 1;
-            if applied % PUBLISH_EVERY == 0 {
+            if applied % PUBLISH_EVERY == 0 || is_large {
                 self.answer(&mut answers, began);
             }
         }
