@@ -7,10 +7,13 @@ use super::source::Source;
 use crate::host_port::HostPort;
 use crate::size::Size;
 use seedlog_agent::{ClientAddrs, Config};
+use seedlog_runtime::clock;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
+
+const LOOKUP_WARN_EVERY: Duration = Duration::from_secs(10);
 
 impl Settings {
     /// # Errors
@@ -145,7 +148,14 @@ impl Settings {
 
 async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
     let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
-    addr.resolve().await.map_err(no_address)
+    // A slow name service may still answer, so the lookup has no time limit.
+    let mut lookup = std::pin::pin!(addr.resolve());
+    loop {
+        match clock::timeout(LOOKUP_WARN_EVERY, &mut lookup).await {
+            Ok(found) => return found.map_err(no_address),
+            Err(_) => tracing::warn!("the node waits for the name service, which has not answered for {name} {addr}"),
+        }
+    }
 }
 
 fn bytes(size: &Set<Size>) -> usize {
