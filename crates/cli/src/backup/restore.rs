@@ -40,11 +40,11 @@ pub struct Restore {
     pub until_offset: Option<u64>,
 
     /// The topic of --until-offset [default: default]
-    #[arg(short, long, value_name = "NAME", requires = "until_offset", conflicts_with = "until_time")]
+    #[arg(short, long, value_name = "NAME", requires = "until_offset", conflicts_with_all = ["until_time", "until_deletion"])]
     pub topic: Option<String>,
 
     /// The partition of --until-offset; required if the topic has several
-    #[arg(short, long, value_name = "N", requires = "until_offset", conflicts_with = "until_time")]
+    #[arg(short, long, value_name = "N", requires = "until_offset", conflicts_with_all = ["until_time", "until_deletion"])]
     pub partition: Option<u32>,
 
     /// Restore only what happened before this time: 2026-11-24T10:00:00Z, @SECONDS since 1970, or -1h

@@ -117,7 +117,7 @@ fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
         let said = refused(&restore(flags));
         assert!(said.contains(why), "{flags}: {said}");
     }
-    for flags in ["-t orders", "-t orders --until-time -1s"] {
+    for flags in ["-t orders", "-t orders --until-time -1s", "-t orders --until-deletion orders"] {
         assert_eq!(run(&restore(flags), b"").status.code(), Some(2), "a restore cannot choose topics");
     }
     must(&restore("--until-offset 2 -t orders -p 1"), b"");
