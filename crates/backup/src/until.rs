@@ -148,7 +148,7 @@ fn newest_topic(chunk: &Chunk, name: &str) -> Option<TopicInfo> {
 fn partition_with(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, String> {
     let count = topic.partitions.len();
     if number.is_none() && count > 1 {
-        return Err(format!("the topic has {count} partitions: name one of them"));
+        return Err(format!("the topic has {count} partitions: name one of them with --partition"));
     }
     match topic.partitions.get(number.unwrap_or(0) as usize) {
         None => Err(format!("the last partition of the topic is {}", count - 1)),

@@ -27,7 +27,8 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     add(node.damaged_since().is_some(), "DAMAGED", Certainty::Certain, damaged.to_owned(), advice);
     let abandoned = node.live_repairs().abandoned;
     let lost = format!("{abandoned} repairs of the log were abandoned, because no node has the entries");
-    let advice = "`seedlog node scrub` names the damage; restore the file from a backup, and check the disk";
+    let advice =
+        "`seedlog node scrub` names the damage; check the disk, and restore a backup or trim the damaged records";
     add(abandoned > 0, "ENTRIES_LOST", Certainty::Certain, lost, advice);
     let tail = "the end of the log is lost, and the node does not vote until it has the entries again";
     let advice = "keep the other nodes running, and check this node's disk";

@@ -64,7 +64,7 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
     if deleted > 0 && !args.yes {
         // The log does not know the size of single records.
         let all = counted(next_offset - first_offset, "record");
-        confirm(&format!("{deleted} of the {all} of the partition"))?;
+        confirm(&format!("{deleted} of the {all} in partition {number} of {:?}", topic.name))?;
     }
     let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
@@ -95,7 +95,7 @@ pub fn confirm(what: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
     }
-    eprint!("delete {what}? They cannot be restored. [y/N] ");
+    eprint!("delete {what}? Only a backup brings them back. [y/N] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;

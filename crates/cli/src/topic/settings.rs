@@ -180,20 +180,21 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     /// The leader counts the time once a minute.
     const UNCOUNTED_MS_MAX: u64 = 65_000;
     let (stored, records) = (topic.retention.unwrap_or_default(), show::records(topic));
+    let all = counted(records, "record");
     if change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy) == show::KEEPS_ALL {
         return None;
     }
     let now = if topic.cleanup_policy == show::KEEPS_ALL { Retention::default() } else { stored };
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms + UNCOUNTED_MS_MAX };
     let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));
-    let by_age = shorter.map(|ms| format!("the records older than {} (at most {records})", Age(ms)));
+    let by_age = shorter.map(|ms| format!("the records older than {} (at most {all})", Age(ms)));
     // The leader trims at the ends of segments, and leaves at least half of the limit.
     let above =
         |max: u64| topic.partitions.iter().filter(|it| it.bytes > max).map(|it| it.bytes - max / 2).sum::<u64>();
     let limit = change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max);
     let by_size = limit.and_then(|max| match above(max) {
         _ if show::is_estimated(topic) && (now.bytes_max == 0 || max < now.bytes_max) => {
-            Some(format!("the oldest records of each partition above {} (at most {records})", Size(max)))
+            Some(format!("the oldest records of each partition above {max} bytes (at most {all})"))
         }
         0 => None,
         excess => Some(format!("the oldest records, up to about {excess} bytes")),
@@ -216,7 +217,7 @@ mod tests {
         let trimmed = seedlog_client::Partition { first_offset: 5, next_offset: 7, ..Default::default() };
         let topic = Topic { partitions: vec![trimmed], ..Topic::default() };
         let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(1 << 20), ..Default::default() }, 0);
-        assert_eq!(asked.unwrap(), "the oldest records of each partition above 1MiB (at most 2)");
+        assert_eq!(asked.unwrap(), "the oldest records of each partition above 1048576 bytes (at most 2 records)");
     }
 
     #[test]

@@ -15,7 +15,7 @@ fn without_a_terminal_nothing_is_deleted_without_yes() {
     for (args, amount) in [
         (&["topic", "trim", "default", "2"][..], "to delete 2 of the "),
         (&["topic", "set", "default", "--max-bytes", "10"], "to delete the oldest records, up to about "),
-        (&["topic", "set", "default", "--max-age", "1s"], "to delete the records older than 1s (at most 2)"),
+        (&["topic", "set", "default", "--max-age", "1s"], "to delete the records older than 1s (at most 2 records)"),
     ] {
         let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"n\n");
         let stderr = text(&refused.stderr);
