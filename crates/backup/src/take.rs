@@ -1,6 +1,6 @@
 //! Takes a backup from a node that serves.
 
-use crate::chunk::{Chunk, NewChunk, decode_checkpoint};
+use crate::chunk::{NewChunk, decode_checkpoint};
 use crate::error::Error;
 use crate::gaps::Gaps;
 use crate::manifest::{Finished, Manifest};
@@ -41,7 +41,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     let found = Manifest::read_checked(target).await?;
     let (is_first, manifest) = (found.is_none(), found.unwrap_or_default());
     let (last_entry, after) = match manifest.chunks.last() {
-        Some(last) => last.read(target).await.map(|chunk| (LastEntry::of(&chunk), chunk.after))?,
+        Some(last) => last.read(target).await.map(|chunk| (chunk.entries.last().cloned(), chunk.after))?,
         None => Default::default(),
     };
     let backup = manifest.end();
@@ -119,33 +119,13 @@ fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Resu
     Err(Error::OtherCluster { target: target.to_string(), found, cluster })
 }
 
-/// The last entry of the earlier backup. Its id does not identify it: a node whose data directory went back to an
-/// earlier copy uses terms and indexes again.
-struct LastEntry {
-    entry: Entry,
-    /// The append time of the entry before it.
-    before_ms: u64,
-}
-
-impl LastEntry {
-    fn of(chunk: &Chunk) -> Option<LastEntry> {
-        let (last, earlier) = chunk.entries.split_last()?;
-        let before_ms = earlier.last().map_or(chunk.before.state.time_ms, |before| before.time_ms);
-        Some(LastEntry { entry: last.clone(), before_ms })
-    }
-
-    /// An entry from the node's memory has the time of its proposal, which can be lower than its append time.
-    fn is(&self, sent: Entry) -> bool {
-        self.entry == Entry { time_ms: sent.time_ms.max(self.before_ms), ..sent }
-    }
-}
-
 /// A backup that is under way.
 struct Copy<'a> {
     target: &'a mut Target,
     manifest: Manifest,
-    /// `None` if the earlier backup ends with a checkpoint, or if there is none.
-    last_entry: Option<LastEntry>,
+    /// The last entry of the earlier backup, unless that ends with a checkpoint. The id does not identify it: a node
+    /// whose data directory went back to an earlier copy uses terms and indexes again.
+    last_entry: Option<Entry>,
     chunk: NewChunk,
     new_records: u64,
     new_bytes: u64,
@@ -183,8 +163,8 @@ impl Copy<'_> {
     fn add_entry(&mut self, entry: Entry) -> Result<(), Error> {
         if self.chunk.after.last.is_some_and(|last| last.index == entry.id.index) {
             let is_same = match self.last_entry.take() {
-                Some(last) => last.is(entry),
-                None => self.chunk.after.last == Some(entry.id) && entry.time_ms <= self.chunk.after.state.time_ms,
+                Some(last) => last == entry,
+                None => self.chunk.after.last == Some(entry.id) && entry.time_ms == self.chunk.after.state.time_ms,
             };
             return if is_same { Ok(()) } else { Err(Error::Diverged { backup_end: self.manifest.end().index }) };
         }
@@ -214,28 +194,5 @@ impl Copy<'_> {
         let time_ms = confirmed_ms.unwrap_or(before_ms);
         self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms });
         self.manifest.write(self.target).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use seedlog_log::{EntryId, Kind};
-
-    #[test]
-    fn the_last_entry_is_known_by_its_payload_and_its_append_time() {
-        let entry = |time_ms, payload: &'static str| Entry {
-            id: EntryId { term: 2, index: 7 },
-            kind: Kind::Membership,
-            time_ms,
-            payload: Bytes::from(payload).into(),
-        };
-        let known = |before_ms| {
-            let last = LastEntry { entry: entry(50, "a"), before_ms };
-            [entry(50, "a"), entry(45, "a"), entry(51, "a"), entry(50, "b")].map(|sent| last.is(sent))
-        };
-        assert_eq!(known(40), [true, false, false, false]);
-        assert_eq!(known(50), [true, true, false, false], "the leader's clock may have been behind");
     }
 }

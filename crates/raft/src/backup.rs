@@ -5,6 +5,7 @@ use crate::node::Node;
 use crate::peer::budget::entries_bytes_max;
 use seedlog_log::{Checkpoint, Entry};
 use seedlog_runtime::{select, spawn};
+use std::ops::Range;
 
 /// What a backup gets next.
 pub enum BackupPart {
@@ -32,11 +33,12 @@ impl Node {
     }
 
     /// Entries of `from..end` from its start on. `end` must come from [`Node::backup_end`], so that all of them are
-    /// committed.
+    /// committed. With `is_compared`, the first entry has its exact append time, which tells two histories apart even if
+    /// the entry is blank.
     ///
     /// # Errors
     /// If an entry is damaged and no peer has it, or the node stops.
-    pub async fn backup_part(&self, from: u64, end: u64) -> Result<BackupPart, String> {
+    pub async fn backup_part(&self, from: u64, end: u64, is_compared: bool) -> Result<BackupPart, String> {
         let store = self.log_store();
         loop {
             let start = store.reader().first_checkpoint();
@@ -44,8 +46,8 @@ impl Node {
                 return Ok(BackupPart::Start(Box::new(start)));
             }
             // The read continues if its caller stops waiting, so a task holds the permit until the read ends.
-            let (permit, reading) = (self.read_permit().await, store.clone());
-            let read = spawn(async move { (reading.log_entries(from..end, entries_bytes_max()).await, permit) });
+            let (permit, node) = (self.read_permit().await, self.clone());
+            let read = spawn(async move { (node.backup_entries(from..end, is_compared).await, permit) });
             let read = read.await.map_err(|ended| ended.to_string())?.0;
             match read {
                 Ok(entries) if entries.first().is_some_and(|first| first.id.index == from) => {
@@ -57,8 +59,18 @@ impl Node {
                     reason = self.stopped() => return Err(reason.to_string()),
                 },
                 Err(_) if store.reader().first_index() > from => {}
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(error),
             }
         }
+    }
+
+    async fn backup_entries(&self, range: Range<u64>, is_compared: bool) -> Result<Vec<Entry>, String> {
+        let store = self.log_store();
+        let mut entries = store.log_entries(range, entries_bytes_max()).await.map_err(|error| error.to_string())?;
+        if let Some(first) = entries.first_mut().filter(|_| is_compared) {
+            self.durable(Some(first.id)).await.map_err(|error| error.to_string())?;
+            first.time_ms = store.append_time_ms(first.id.index).await?;
+        }
+        Ok(entries)
     }
 }

@@ -49,7 +49,9 @@ async fn send(
     let mut next = from_index;
     // If the client is gone, the caller notices it.
     while answers.send(Ok(answer)).await.is_ok() && next < end_index {
-        let part = node.backup_part(next, end_index).await.map_err(|what| ApiError::Internal { what })?;
+        // The caller has the first entry already, and compares it.
+        let part =
+            node.backup_part(next, end_index, next == from_index).await.map_err(|what| ApiError::Internal { what })?;
         answer = BackupResponse::default();
         match part {
             BackupPart::Start(start) => {

@@ -89,3 +89,23 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
     assert_eq!(member.close().await, Err(Error::OtherHistory { offset: 0 }));
     assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
 }
+
+#[test]
+fn a_backup_that_ends_with_a_blank_entry_does_not_continue_in_another_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy, target] = ["data", "copy", "backup"].map(|name| dir.path().join(name).display().to_string());
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir]);
+    assert_eq!(start(&data).terminate(), Some(0));
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    let [_, second] = [(data, "old"), (copy, "new")].map(|(data_dir, value)| {
+        let mut node = start(&data_dir);
+        must(&["produce", "-m", value, "--addr", &node.rpc], b"");
+        assert_eq!(node.terminate(), Some(0));
+        // Both logs now end with the blank entry of the same term.
+        let node = start(&data_dir);
+        let output = run(&["backup", "create", &target, "--addr", &node.rpc], b"");
+        assert_eq!(output.status.success(), value == "old", "{output:?}");
+        text(&output.stderr)
+    });
+    assert!(second.contains("has lost committed entries"), "{second}");
+}

@@ -165,6 +165,21 @@ impl LogStore {
         }
     }
 
+    /// The append time of a committed and durable entry. An entry in memory has the time of its proposal instead, which
+    /// is 0 for a blank entry.
+    pub async fn append_time_ms(&self, index: u64) -> Result<u64, String> {
+        let mut repairs = 0;
+        loop {
+            let reader = self.reader.clone();
+            match self.shared.read(move || reader.entries(index, index + 1, 0)).await {
+                Ok(read) => {
+                    return read.first().map(|it| it.time_ms).ok_or(format!("entry {index} is not on the disk"));
+                }
+                Err(error) => self.wait_for_repair(&error, &mut repairs).await?,
+            }
+        }
+    }
+
     /// Waits for the live repair of the entry that could not be read. Then the caller reads again. `repairs` counts the
     /// repairs of one read.
     ///
