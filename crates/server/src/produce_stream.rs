@@ -164,7 +164,10 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 impl Service {
     /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
     async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Due, bool) {
-        let (topic, in_answer) = (std::mem::take(&mut request.topic), request.errors_in_answers);
+        let (mut topic, in_answer) = (std::mem::take(&mut request.topic), request.errors_in_answers);
+        // The name outlives the request's reservation. If the message has the field twice, the name has the capacity of
+        // the longer value.
+        topic.shrink_to_fit();
         match self.proposed(&topic, request, &call).await {
             Err(refused) => (Due::Answer(failure(refused, in_answer, call)), !in_answer),
             Ok(proposed) => (Due::Outcome { proposed, topic, in_answer, call }, false),
