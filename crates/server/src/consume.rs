@@ -70,6 +70,8 @@ impl Reader {
                 });
                 // After the wait, with or without a new record, the read below gives the current answer.
                 waited.await.unwrap_or(Ok(()))?;
+                // The access control list may have changed during the wait.
+                self.service.open(Action::Consume, &self.topic)?;
                 match Start::try_from(request.start) {
                     Ok(Start::Time) => self.once(&request, shape).await,
                     // The end has moved since, so read at the offset that this request waited for.
