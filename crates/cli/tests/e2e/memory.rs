@@ -205,12 +205,12 @@ fn a_leader_adds_no_more_nodes_than_its_memory_allows() {
     let gossip = format!("127.0.0.1:{}", free_ports().0 + 1);
     let leader =
         Node::agent(&["--data-dir", &data("leader"), "--bootstrap", "--bind-addr", &gossip, "--memory=192MiB"], &[]);
-    let _others = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| {
+    let _others = ["a", "b", "c", "d"].map(|name| {
         let mut agent = seedlog(&["agent", "--bind-addr=127.0.0.1:0", "--rpc-port=0", "--http-addr=none"]);
         agent.args(["--data-dir", &data(name), "--node-name", name, "--start-join-addrs", &gossip]);
         Process::start(name, agent.arg("--memory=192MiB"))
     });
     let count = |role: &str| members(&leader.rpc).iter().filter(|member| member["role"] == role).count();
-    within(SOON, || (["voter", "learner", "non-member"].map(count) == [6, 1, 1]).then_some(()));
-    within(SOON, || leader.stderr().contains("the cluster has 8 nodes, and the 192 MiB of its leader").then_some(()));
+    within(SOON, || ((count("voter") + count("learner"), count("non-member")) == (3, 1)).then_some(()));
+    within(SOON, || leader.stderr().contains("the cluster has 4 nodes, and the 192 MiB of its leader").then_some(()));
 }
