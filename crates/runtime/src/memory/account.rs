@@ -141,11 +141,9 @@ impl Accounts {
     #[allow(clippy::disallowed_methods, reason = "this thread runs no tasks")]
     fn measure_for_ever(&self) {
         loop {
-            let has_many_calls = self.bytes() > self.bytes_max / 32;
-            if has_many_calls {
-                self.limit_bytes(self.bytes_max);
-            }
-            std::thread::sleep(if has_many_calls { MEASURE_EVERY } else { 10 * MEASURE_EVERY });
+            self.limit_bytes(self.bytes_max);
+            let is_urgent = self.bytes() > self.bytes_max / 32 || self.excess.is_critical();
+            std::thread::sleep(if is_urgent { MEASURE_EVERY } else { 10 * MEASURE_EVERY });
         }
     }
 
@@ -154,7 +152,12 @@ impl Accounts {
         let excess = self.excess.after_charge(charged);
         // A few idle connections may hold much memory that no charge shows. Only closing them frees it.
         let least = self.bytes_max / if self.excess.is_critical() { 32 } else { 4 };
-        let max = self.bytes_max.saturating_sub(2 * excess).max(least);
+        let mut max = self.bytes_max.saturating_sub(2 * excess).max(least);
+        // However small the charges are, some connection takes memory. If the memory is only high, the connections
+        // stay, because an operator needs one to delete what takes the memory.
+        if self.excess.take_critical_growth() {
+            max = max.min(self.bytes() / 2);
+        }
         if self.bytes() > max {
             let evicted = self.evict(&mut lock(&self.open), max, State::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);
@@ -390,6 +393,20 @@ mod tests {
             assert_eq!(charges.each_ref().map(|charge| charge.account().is_closed()), closed, "{connections:?}");
             drop(charges);
             assert_eq!(all.bytes(), 0);
+        }
+    }
+
+    #[test]
+    fn critical_memory_that_grows_closes_connections_with_tiny_charges() {
+        let budget = Budget::new(256 << 20).unwrap();
+        let all = Accounts { excess: Excess::new(budget), ..Accounts::new(budget.charged_bytes()) };
+        let all = &*Box::leak(Box::new(all));
+        let charges = [400, 200, 100].map(|bytes| connect(all, (Client, bytes)));
+        // The excess in MiB, which is critical above 48, and how many connections are closed then.
+        for (excess, closed) in [(48, 0), (53, 1), (53, 1), (56, 1), (58, 2), (20, 2), (53, 3)] {
+            all.excess.set(excess << 20);
+            all.limit_bytes(0);
+            assert_eq!(charges.iter().filter(|charge| charge.account().is_closed()).count(), closed, "{excess}");
         }
     }
 

@@ -17,6 +17,8 @@ pub(super) struct Excess {
     /// The least memory since the allocator last returned its free pages.
     least: Mutex<usize>,
     bytes: AtomicUsize,
+    /// The least excess since [`Excess::take_critical_growth`] last returned true.
+    before_growth: AtomicUsize,
 }
 
 impl Excess {
@@ -39,6 +41,20 @@ impl Excess {
     /// Whether the process is about to exceed its budget.
     pub fn is_critical(&self) -> bool {
         self.budget.is_some_and(|budget| self.bytes.load(Relaxed) > critical_bytes(budget.bytes()))
+    }
+
+    /// Returns true once for each 1/64 of the budget by which critical memory grows.
+    pub fn take_critical_growth(&self) -> bool {
+        let Some(budget) = self.budget.map(Budget::bytes) else { return false };
+        let bytes = self.bytes.load(Relaxed);
+        let has_grown = |before: usize| bytes > before.max(critical_bytes(budget)) + budget / 64;
+        let next = |before| (bytes < before || has_grown(before)).then_some(bytes);
+        self.before_growth.fetch_update(Relaxed, Relaxed, next).is_ok_and(has_grown)
+    }
+
+    #[cfg(all(test, not(madsim)))]
+    pub fn set(&self, bytes: usize) {
+        self.bytes.store(bytes, Relaxed);
     }
 }
 
