@@ -10,8 +10,12 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How often the log says that datagrams of other nodes cannot be read.
+/// How often the log says that gossip drops datagrams.
 const WARN_EVERY: Duration = Duration::from_secs(60);
+/// How many addresses foca may know, with those of the last hour's dead members.
+const ADDRESSES_MAX: usize = 1024;
+/// foca has a timer with an identity for each suspicion and each death, also if they are all at one address.
+const TIMERS_MAX: usize = 8 * ADDRESSES_MAX;
 
 impl Task {
     /// Handles a datagram, which is encrypted if this node has a key.
@@ -30,11 +34,22 @@ impl Task {
 
     /// Nodes without a common key do not find each other, and the reason must be in the log.
     fn warn_of_foreign(&mut self, from: SocketAddr, why: impl Display) {
-        let now = clock::now();
-        if self.warned_of_foreign.is_none_or(|warned| now - warned >= WARN_EVERY) {
-            self.warned_of_foreign = Some(now);
+        if self.may_warn() {
             tracing::warn!(%from, %why, "gossip drops datagrams of a node; do both have the same keys?");
         }
+    }
+
+    fn may_warn(&mut self) -> bool {
+        let now = clock::now();
+        self.warned.take_if(|warned| now - *warned >= WARN_EVERY);
+        let is_due = self.warned.is_none();
+        self.warned.get_or_insert(now);
+        is_due
+    }
+
+    /// Whether foca may learn of no further member. Without a key, anyone can invent members.
+    fn is_full(&self) -> bool {
+        self.foca.iter_membership_state().count() >= ADDRESSES_MAX || self.timers.len() >= TIMERS_MAX
     }
 
     pub(crate) fn receive(&mut self, bytes: &[u8], from: SocketAddr) {
@@ -74,8 +89,18 @@ impl Task {
         }
     }
 
-    fn receive_foca(&mut self, payload: &[u8], from: SocketAddr) -> Result<(), Undecodable> {
-        let header = foca_header(payload)?;
+    fn receive_foca(&mut self, mut payload: &[u8], from: SocketAddr) -> Result<(), Undecodable> {
+        let (header, news) = foca_header(payload)?;
+        if self.is_full() {
+            if self.may_warn() {
+                tracing::warn!(%from, "gossip has too many members, and ignores new ones; do all nodes have a gossip key?");
+            }
+            let addr = header.src.member.gossip_addr;
+            if !self.foca.iter_membership_state().any(|seen| seen.id().member.gossip_addr == addr) {
+                return Ok(());
+            }
+            payload = &payload[..payload.len() - news.len()];
+        }
         let me = self.foca.identity().clone();
         let newer = self.newer_than(&header.src);
         match self.foca.handle_data(payload, &mut self.outbox) {
@@ -262,6 +287,25 @@ pub mod tests {
         assert!(is_sent, "it cannot know how to be taken in");
         said(&mut task, &now.above(900), None);
         assert!(task.members.get(3).is_some_and(|known| known.is_alive() && known.member == now.member));
+    }
+
+    #[tokio::test]
+    async fn invented_members_and_deaths_are_limited() {
+        let (mut crowded, mut mourning, sender) = (task().await, task().await, identity(2, 50));
+        for number in 0..TIMERS_MAX as u16 + 100 {
+            let mut invented = identity(3, number.into());
+            said(&mut mourning, &sender, Some(Member::new(invented.clone(), 0, State::Down)));
+            mourning.flush().await;
+            if usize::from(number) < ADDRESSES_MAX {
+                invented.member.gossip_addr.set_port(2 * number + 1);
+                let mut other = invented.clone();
+                other.member.gossip_addr.set_port(2 * number + 2);
+                said(&mut crowded, &invented, Some(Member::new(other, 0, State::Alive)));
+            }
+        }
+        assert_eq!((crowded.foca.num_members(), mourning.timers.len()), (ADDRESSES_MAX, TIMERS_MAX));
+        said(&mut mourning, &sender.above(70), None);
+        assert_eq!(mourning.members.get(2).unwrap().incarnation, 71, "a known address is still heard");
     }
 
     /// Valid datagrams in impossible orders and from impossible senders, and damaged ones.

@@ -42,7 +42,7 @@ pub enum Command {
     Stop,
 }
 
-enum Timer {
+pub(crate) enum Timer {
     Foca(foca::Timer<Identity>),
     AskTheDead,
 }
@@ -70,7 +70,7 @@ pub struct Task {
     pub(crate) counters: Arc<SharedCounters>,
     /// The node ids of the members that are suspected.
     suspects: BTreeSet<u64>,
-    timers: Timers<Timer>,
+    pub(crate) timers: Timers<Timer>,
     publish: watch::Sender<Arc<Members>>,
     resolved: mpsc::UnboundedSender<Resolved>,
     resolving: Option<mpsc::UnboundedReceiver<Resolved>>,
@@ -78,7 +78,7 @@ pub struct Task {
     pub(crate) probe_interval: Duration,
     renewed: Option<Instant>,
     pub(crate) copy: Option<Answered>,
-    pub(crate) warned_of_foreign: Option<Instant>,
+    pub(crate) warned: Option<Instant>,
 }
 
 /// The answers of a copy of this node.
@@ -122,7 +122,7 @@ impl Task {
             probe_interval,
             renewed: None,
             copy: None,
-            warned_of_foreign: None,
+            warned: None,
         };
         (task, watched)
     }
@@ -354,7 +354,7 @@ impl Task {
         self.outbox.packets.push((to, packet.encode()));
     }
 
-    async fn flush(&mut self) {
+    pub(crate) async fn flush(&mut self) {
         let now = clock::now();
         for (after, timer) in self.outbox.timers.drain(..) {
             self.timers.add(now + after, Timer::Foca(timer));

@@ -20,6 +20,10 @@ impl<T> Timers<T> {
         self.waiting.insert((due, self.asked), timer);
     }
 
+    pub fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub fn next_due(&self) -> Option<Instant> {
         self.waiting.keys().next().map(|(due, _)| *due)
     }

@@ -113,9 +113,9 @@ fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?))
 }
 
-/// The header of a packet of foca: sender, receiver and kind of message.
-pub fn foca_header(payload: &[u8]) -> Result<foca::Header<Identity>, Undecodable> {
-    postcard::take_from_bytes(payload).map(|(header, _)| header).map_err(|_| Undecodable::Garbage)
+/// The header of a packet of foca (sender, receiver and kind of message), and the news after it.
+pub fn foca_header(payload: &[u8]) -> Result<(foca::Header<Identity>, &[u8]), Undecodable> {
+    postcard::take_from_bytes(payload).map_err(|_| Undecodable::Garbage)
 }
 
 #[cfg(test)]
@@ -166,7 +166,7 @@ mod tests {
         let header = Header { src: largest.clone(), src_incarnation: u16::MAX, dst: largest.clone(), message };
         let mut bytes = Vec::new();
         PostcardCodec.encode_header(&header, &mut bytes).unwrap();
-        assert_eq!(foca_header(&bytes), Ok(header));
+        assert_eq!(foca_header(&bytes), Ok((header, &[][..])));
         bytes.extend_from_slice(&1u16.to_be_bytes());
         let news = foca::Member::new(largest.clone(), u16::MAX, foca::State::Suspect);
         PostcardCodec.encode_member(&news, &mut bytes).unwrap();
