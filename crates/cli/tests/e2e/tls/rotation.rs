@@ -1,11 +1,11 @@
 //! CA, certificates, gossip key and policy change under load, in the steps of an operator, and no request fails.
 
-use super::Certs;
 use super::requests::{consume, produce};
+use super::{Certs, Secured};
 use crate::cluster::{Cluster, within};
 use crate::node::SOON;
-use seedlog_api::v1::GetServersRequest;
 use seedlog_api::v1::log_client::LogClient;
+use seedlog_api::v1::{ConsumeRequest, GetServersRequest};
 use seedlog_client::Dialer;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -164,4 +164,22 @@ async fn all_files_rotate_under_load_without_a_failed_request() {
         let metrics = crate::metrics::Metrics::of(cluster.text(number, "http_addr")).unwrap();
         assert_eq!(metrics.get("dropped_datagrams_total{reason=\"foreign\"}"), 0.0, "node {number}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_read_gets_no_record_after_its_right_was_withdrawn() {
+    let Secured { node, certs, .. } = &Secured::start(|_| {});
+    let mut root = LogClient::new(certs.dialer("root-client").channel(&node.rpc).unwrap());
+    root.produce(produce("first")).await.unwrap();
+    let mut reader = root.clone();
+    let waiting = tokio::spawn(async move { reader.consume(ConsumeRequest { wait_ms: 30_000, ..consume(1) }).await });
+
+    certs.allow(&[("root", "produce")]);
+    let started = Instant::now();
+    while root.consume(consume(0)).await.is_ok() {
+        assert!(started.elapsed() < SOON, "the node has not read the new policy");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    root.produce(produce("secret")).await.unwrap();
+    assert_eq!(waiting.await.unwrap().unwrap_err().code(), tonic::Code::PermissionDenied);
 }
