@@ -68,6 +68,8 @@ pub(crate) struct Group {
     pub pristine: bool,
     /// Wakes the callers of [`Monitor::out_of_service`].
     pub is_out_of_service: watch::Sender<bool>,
+    /// Whether the disk was stalled at the last two checks. A follower tells this to its leader.
+    pub is_disk_stalled: AtomicBool,
     /// What this node knows of its own membership. `ready.rs` updates both.
     pub was_member: AtomicBool,
     pub is_removed: AtomicBool,

@@ -46,7 +46,7 @@ pub enum Unready {
     #[error("this node hears the leader, but its own calls do not reach the leader")]
     LeaderUnreachable,
     /// The names of the members that take no entries. They include this node, or the other voters are no majority.
-    #[error("the leader's heartbeats reach {}, but its entries do not", stuck.join(", "))]
+    #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
     ReplicationStuck { stuck: Vec<String> },
     #[error("no leader")]
     NoLeader,
@@ -243,7 +243,7 @@ impl Monitor {
 
     /// Whether a majority of the voters answers this leader, and says that its own calls do not reach the leader.
     pub(crate) fn is_unreachable_for_a_majority(&self) -> bool {
-        let cannot_call = self.node.peers().contact().cannot_call();
+        let cannot_call = self.node.peers().contact().reporting(|report| report.cannot_call);
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         let voters = seen.membership_config.membership().voter_ids();
@@ -329,7 +329,15 @@ async fn update(node: &Node, stuck: &mut Stuck) -> bool {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
-        let stuck = stuck.update(node.monitor().lagging(&seen));
+        let mut stuck = stuck.update(node.monitor().lagging(&seen));
+        // An idle leader has no entries that would show a stalled disk.
+        let is_member = |node_id: &u64| seen.membership_config.membership().get_node(node_id).is_some();
+        stuck.extend(contact.reporting(|report| report.disk_stalled).into_iter().filter(is_member));
+        // The majority may be lost only through silent and stuck voters together.
+        let without_entries = &stuck | &node.monitor().silent_voters(&seen);
+        if !stuck.is_empty() && !is_majority_without(&seen, &without_entries) {
+            stuck = without_entries;
+        }
         contact.set_hints(match leads {
             true => LeaderHints {
                 missing: node.monitor().missing_voters(&seen),

@@ -158,6 +158,7 @@ impl Node {
                 level_proposed: AtomicU32::new(0),
                 pristine,
                 is_out_of_service: watch::channel(false).0,
+                is_disk_stalled: AtomicBool::new(false),
                 was_member,
                 is_removed: AtomicBool::new(false),
                 tail_lost: TailLost::new(tail_lost_file, past.is_tail_lost),

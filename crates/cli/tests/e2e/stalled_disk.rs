@@ -1,12 +1,19 @@
 //! The disk of a leader finishes no sync for a while. The followers are a majority and would go on without it.
 
 use crate::cluster::within;
+use crate::faults::memory::sample;
+use crate::grpc_bytes::Raw;
 use crate::metrics::Metrics;
 use crate::node::seedlog;
 use crate::node::{Node, SOON, members, must, run};
 use crate::preloaded::Preloaded;
 use crate::preloaded::compile;
 use crate::process::Process;
+use bytes::Bytes;
+use prost::Message as _;
+use seedlog_api::v1::{ProduceRequest, Record};
+use seedlog_client::Dialer;
+use tonic::client::Grpc;
 
 /// No sync of the chosen process ends.
 const STALLED_DISK: &str = r#"
@@ -121,6 +128,44 @@ fn an_idle_leader_whose_syncs_hang_transfers_the_leadership() {
     cluster.choose(stalled, true);
     within(SOON, || cluster.leader(other).filter(|leader| leader.rpc != stalled.rpc));
     assert!(readyz(stalled).1.contains("DISK_STALLED"));
+}
+
+#[test]
+fn an_idle_leader_is_not_ready_while_stalled_and_silent_followers_leave_it_no_majority() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
+    let leader = cluster.leader(&cluster.nodes[0]).unwrap().pid();
+    cluster.nodes.sort_by_key(|node| node.pid() != leader);
+    let is_stuck = |leader: &Node| readyz(leader).1.contains("REPLICATION_STUCK").then_some(());
+    for follower in &cluster.nodes[1..] {
+        cluster.choose(follower, true);
+    }
+    within(SOON, || is_stuck(&cluster.nodes[0]));
+    cluster.choose(&cluster.nodes[1], false);
+    within(SOON, || (readyz(&cluster.nodes[0]).0 == 200).then_some(()));
+    drop(cluster.nodes.remove(1));
+    within(SOON, || is_stuck(&cluster.nodes[0]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unanswered_requests_keep_only_the_last_value_of_a_repeated_field() {
+    let dir = tempfile::tempdir().unwrap();
+    let (library, data) = (compile(dir.path(), STALLED_DISK), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &environment);
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    std::fs::write(dir.path().join(node.pid().to_string()), "").unwrap();
+
+    let named = |topic| ProduceRequest { topic, record: Some(Record::default()), ..ProduceRequest::default() };
+    let message = ["x".repeat(1 << 20), "default".to_owned()].map(|topic| named(topic).encode_to_vec()).concat();
+    let requests = tokio_stream::iter(vec![Bytes::from(message); OFFERED_MIB]);
+    let mut grpc = Grpc::new(Dialer::default().channel(&node.rpc).unwrap());
+    grpc.ready().await.unwrap();
+    let path = "/log.v1.Log/ProduceStream".parse().unwrap();
+    let _answers = grpc.streaming(tonic::Request::new(requests), path, Raw).await.unwrap();
+    within(SOON, || readyz(&node).1.contains("DISK_STALLED").then_some(()));
+    let peak = sample(node.pid()).peak;
+    assert!(peak < GROWTH_MIB_MAX as f64, "{peak} MiB");
 }
 
 #[test]

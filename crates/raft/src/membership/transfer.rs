@@ -9,6 +9,7 @@ use crate::error::ChangeError;
 use crate::node::Node;
 use crate::status::{Member, Role, Status};
 use seedlog_runtime::{blocking, clock, select};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How long a leader keeps the leadership while its log is damaged.
@@ -82,10 +83,11 @@ pub async fn on_stall_or_firewall(node: Node) {
         pause = node.config().heartbeat;
         let stalled = node.monitor().disk_works().err();
         let is_stalled = stalled.is_some();
+        // A process that was stopped for a while sees a stalled disk only once.
+        node.group.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);
         match (was_stalled, stalled) {
             (false, Some(stalled)) => tracing::error!("{stalled}"),
             (true, None) => tracing::info!("the disk finishes writes again"),
-            // A process that was stopped for a while sees a stalled disk only once.
             (true, Some(_)) => {
                 select! {
                     _ = node.stopped() => return,

@@ -13,6 +13,7 @@ use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::{buggify, clock};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use tonic::Status;
 
@@ -49,12 +50,10 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
             v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
         });
         let cannot_call = stopped.peers().contact().is_leader_unreachable();
-        match result {
-            Ok(result) => {
-                Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, cannot_call, ..wire::appended(&result) })
-            }
-            Err(fatal) => Err(Status::unavailable(stopped.stopped_by(&fatal).to_string())),
-        }
+        let disk_stalled = stopped.group.is_disk_stalled.load(Ordering::Relaxed);
+        let appended =
+            wire::appended(&result.map_err(|fatal| Status::unavailable(stopped.stopped_by(&fatal).to_string()))?);
+        Ok(v1::AppendResponse { clock_ms: clock::wall_ms(), no_space, cannot_call, disk_stalled, ..appended })
     });
     answers.chain(stream::once(async move { ended.take().map(Err) }).filter_map(std::future::ready))
 }

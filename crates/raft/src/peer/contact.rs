@@ -2,7 +2,7 @@
 
 use super::behind::Behind;
 use crate::types::Vote;
-use seedlog_api::raft_v1::NoSpace;
+use seedlog_api::raft_v1::{AppendResponse, NoSpace};
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,12 +22,18 @@ struct Inner {
     leader: Option<FromLeader>,
     /// The leader that does not answer this node's pings, although its requests arrive.
     unreachable: Option<Vote>,
-    /// The followers whose last answer said that their disk is full.
-    full: BTreeMap<u64, NoSpace>,
-    /// The followers whose last answer said that their own calls do not reach this node.
-    cannot_call: BTreeSet<u64>,
+    /// By follower: what its last answer said.
+    reports: BTreeMap<u64, Report>,
     hints: LeaderHints,
     behind: Behind,
+}
+
+/// What a follower says about itself. The fields are those of [`AppendResponse`].
+#[derive(Debug, Clone, Copy)]
+pub struct Report {
+    pub no_space: Option<NoSpace>,
+    pub cannot_call: bool,
+    pub disk_stalled: bool,
 }
 
 /// What this node tells its followers while it leads.
@@ -58,9 +64,8 @@ pub struct FromLeader {
 
 impl Contact {
     pub fn new() -> Contact {
-        let (answers, full, cannot_call, hints, behind) = Default::default();
-        let inner =
-            Inner { since: clock::now(), answers, leader: None, unreachable: None, full, cannot_call, hints, behind };
+        let (answers, reports, hints, behind) = Default::default();
+        let inner = Inner { since: clock::now(), answers, leader: None, unreachable: None, reports, hints, behind };
         Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -73,26 +78,22 @@ impl Contact {
         self.lock().answers.insert(node_id, clock::now());
     }
 
-    /// Notes what a follower says about its disk.
-    pub fn note_space(&self, node_id: u64, no_space: Option<NoSpace>) {
-        match no_space {
-            Some(no_space) => self.lock().full.insert(node_id, no_space),
-            None => self.lock().full.remove(&node_id),
-        };
+    /// Notes that a follower has answered, and what it says about itself.
+    pub fn note_report(&self, node_id: u64, answer: &AppendResponse) {
+        let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *answer;
+        let mut inner = self.lock();
+        inner.reports.insert(node_id, Report { no_space, cannot_call, disk_stalled });
+        inner.answers.insert(node_id, clock::now());
     }
 
+    /// The followers whose last answer said that their disk is full.
     pub fn full(&self) -> BTreeMap<u64, NoSpace> {
-        self.lock().full.clone()
+        self.lock().reports.iter().filter_map(|(node_id, report)| Some((*node_id, report.no_space?))).collect()
     }
 
-    /// Notes whether a follower says that its own calls fail.
-    pub fn note_calls(&self, node_id: u64, cannot_call: bool) {
-        let followers = &mut self.lock().cannot_call;
-        _ = if cannot_call { followers.insert(node_id) } else { followers.remove(&node_id) };
-    }
-
-    pub fn cannot_call(&self) -> BTreeSet<u64> {
-        self.lock().cannot_call.clone()
+    /// The followers whose last report fits `wanted`.
+    pub fn reporting(&self, wanted: impl Fn(&Report) -> bool) -> BTreeSet<u64> {
+        self.lock().reports.iter().filter(|(_, report)| wanted(report)).map(|(node_id, _)| *node_id).collect()
     }
 
     /// Notes a request of `leader`. A request of an earlier leader counts for nothing.

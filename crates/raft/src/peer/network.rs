@@ -429,9 +429,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 };
                 let sent = in_flight.answered();
                 if let Ok(answer) = &answer {
-                    link.peers.contact.note_space(link.target, answer.no_space);
-                    link.peers.contact.note_calls(link.target, answer.cannot_call);
-                    link.peers.contact.note_answer(link.target);
+                    link.peers.contact.note_report(link.target, answer);
                 }
                 let answer = answer.and_then(as_encoded).map_err(|status| {
                     if status.code() == Code::DataLoss {

@@ -92,5 +92,5 @@ fn a_follower_that_gets_only_heartbeats_is_not_ready() {
         cluster.drop_large_packets(follower);
         must(&["produce", "--addr", &cluster.address(leader)], &[b'x'; 5000]);
     };
-    a_follower_is_not_ready(cut, "but its entries do not");
+    a_follower_is_not_ready(cut, "entries do not reach");
 }
