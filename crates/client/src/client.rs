@@ -72,6 +72,13 @@ impl Start {
         }
     }
 
+    pub(crate) fn time_ms(self) -> Option<i64> {
+        match self {
+            Start::Time(time_ms) => Some(time_ms),
+            _ => None,
+        }
+    }
+
     pub(crate) fn request(self) -> ConsumeRequest {
         let at = |start: v1::Start| ConsumeRequest { start: start.into(), ..ConsumeRequest::default() };
         match self {

@@ -49,7 +49,7 @@ impl Partition {
     }
 
     /// Returns when `holds` is true for the applied state, the topic is deleted, or the node stops.
-    pub(crate) async fn wait_until(&self, holds: impl Fn(&PartitionState) -> bool) {
+    pub(crate) async fn wait_until(&self, mut holds: impl FnMut(&PartitionState) -> bool) {
         loop {
             let mut changes = self.node.progress().watch_partition(self.id);
             if self.applied().map_or(true, |(partition, _)| holds(&partition)) {

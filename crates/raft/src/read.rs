@@ -173,9 +173,17 @@ impl Partition {
         Ok(point.max(first_offset)..next_offset)
     }
 
-    /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`.
-    pub async fn wait_for_time(&self, offset: u64, time_ms: u64) {
-        self.wait_until(|partition| partition.next_offset > offset && partition.last_time_ms >= time_ms).await;
+    /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`. Returns
+    /// `offset`, or the last end of the partition at which this node saw only older records.
+    pub async fn wait_for_time(&self, mut offset: u64, time_ms: u64) -> u64 {
+        self.wait_until(|partition| {
+            if partition.last_time_ms < time_ms {
+                offset = offset.max(partition.next_offset);
+            }
+            partition.next_offset > offset
+        })
+        .await;
+        offset
     }
 }
 

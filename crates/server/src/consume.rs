@@ -65,17 +65,17 @@ impl Reader {
                 let waited = clock::timeout(wait, async {
                     seedlog_runtime::select! {
                         () = self.service.stopping().wait() => Err(ApiError::ShuttingDown),
-                        waited = self.while_in_service(self.wait_for(asked, &request)) => waited,
+                        start = self.wait_for_start(asked, &request) => start,
                     }
                 });
                 // After the wait, with or without a new record, the read below gives the current answer.
-                waited.await.unwrap_or(Ok(()))?;
+                let start = waited.await.ok().transpose()?;
                 // The access control list may have changed during the wait.
                 self.service.open(Action::Consume, &self.topic)?;
-                match Start::try_from(request.start) {
-                    Ok(Start::Time) => self.once(&request, shape).await,
+                match start {
+                    None if request.start() == Start::Time => self.once(&request, shape).await,
                     // The end has moved since, so read at the offset that this request waited for.
-                    _ => self.read(asked, shape).await,
+                    _ => self.read(start.unwrap_or(asked), shape).await,
                 }
             }
             answer => answer,
@@ -83,9 +83,9 @@ impl Reader {
     }
 
     /// Waits for `appended`, unless new records may never reach this node: the client then asks another one.
-    pub(crate) async fn while_in_service(&self, appended: impl Future<Output = ()>) -> Result<(), ApiError> {
+    pub(crate) async fn while_in_service<T>(&self, appended: impl Future<Output = T>) -> Result<T, ApiError> {
         seedlog_runtime::select! {
-            () = appended => Ok(()),
+            done = appended => Ok(done),
             why = self.service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
         }
     }
@@ -113,13 +113,15 @@ impl Reader {
         self.read(self.start(request).await?, shape).await
     }
 
-    /// Returns when there is a record at `offset`. For a start at a time, the record must also be of that time or
-    /// later.
-    async fn wait_for(&self, offset: u64, request: &ConsumeRequest) {
-        match request.start() {
-            Start::Time => self.partition.wait_for_time(offset, start_time_ms(request)).await,
-            _ => self.partition.wait_for(offset).await,
+    /// Waits for the first record of a request that found none before the offset `end`, and returns its offset. If a
+    /// trim may have deleted this record, the offset is a trimmed one, so that the read fails and skips nothing.
+    pub(crate) async fn wait_for_start(&self, end: u64, request: &ConsumeRequest) -> Result<u64, ApiError> {
+        if request.start() != Start::Time {
+            return self.while_in_service(self.partition.wait_for(end)).await.map(|()| end);
         }
+        let unseen = self.while_in_service(self.partition.wait_for_time(end, start_time_ms(request))).await?;
+        let found = self.since(request).await?.start;
+        Ok(if found <= self.partition.range().0 { found.min(unseen) } else { found })
     }
 
     async fn read(&self, offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
@@ -195,7 +197,7 @@ pub(crate) fn is_overtaken(error: &ApiError, request: &ConsumeRequest) -> bool {
 }
 
 /// A time before 1970 means the start of the partition.
-pub(crate) fn start_time_ms(request: &ConsumeRequest) -> u64 {
+fn start_time_ms(request: &ConsumeRequest) -> u64 {
     u64::try_from(request.start_time_ms).unwrap_or(0)
 }
 

@@ -8,7 +8,7 @@
 //! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
 //! the stream waits until the partition reaches it.
 
-use crate::consume::{Fetched, Field, Reader, Shape, is_overtaken, start_time_ms};
+use crate::consume::{Fetched, Field, Reader, Shape, is_overtaken};
 use crate::traffic::OpenTail;
 use futures_util::Stream;
 use futures_util::stream::unfold;
@@ -30,8 +30,8 @@ struct Tail {
     shape: Shape,
     /// The next offset to read. None until the start is found.
     next: Option<u64>,
-    /// Whether the stream has read a record yet.
-    delivered: bool,
+    /// Whether a trim may move the start. It may only while the stream has neither waited for a record nor read one.
+    may_move: bool,
     /// Records that are read and not sent yet, for the shape with one record per message.
     ahead: VecDeque<Record>,
     /// The memory of `ahead`.
@@ -40,17 +40,20 @@ struct Tail {
     open: OpenTail,
 }
 
+/// A stream from the end gets its offset at once, so it has each record that its client appends after the headers.
+///
 /// # Errors
-/// If the request is invalid. Nothing is read then.
-pub(crate) fn consume_stream(
+/// If the request is invalid, or if no leader confirms the end. Nothing is read then.
+pub(crate) async fn consume_stream(
     reader: Reader,
     request: ConsumeRequest,
 ) -> Result<impl Stream<Item = Result<ConsumeResponse, ApiError>> + Send + 'static, ApiError> {
     let shape = Shape::of(&request, AHEAD_BYTES)?;
+    let next = if request.start() == Start::Latest { Some(reader.start(&request).await?) } else { None };
     let open = reader.service.traffic().begin_tail(reader.partition.id());
-    let (next, ahead) = (None, VecDeque::new());
+    let ahead = VecDeque::new();
     let tail =
-        Tail { reader, request, shape, next, delivered: false, ahead, charge: Charge::default(), ended: false, open };
+        Tail { reader, request, shape, next, may_move: false, ahead, charge: Charge::default(), ended: false, open };
     Ok(unfold(tail, |mut tail| async move {
         if tail.ended {
             return None;
@@ -95,7 +98,7 @@ impl Tail {
     async fn wait_and_read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
         let mut from = match self.next {
             Some(next) => next,
-            None => *self.next.insert(self.begin().await?),
+            None => self.begin().await?,
         };
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
@@ -108,12 +111,10 @@ impl Tail {
                 Ok(Fetched { answer, next, charge }) => {
                     self.charge = charge;
                     self.next = Some(next);
-                    self.delivered = true;
+                    self.may_move = false;
                     return Ok(answer);
                 }
-                Err(error) if !self.delivered && is_overtaken(&error, &self.request) => {
-                    from = *self.next.insert(self.begin().await?);
-                }
+                Err(error) if self.may_move && is_overtaken(&error, &self.request) => from = self.begin().await?,
                 // Woken too early: wait again.
                 Err(ApiError::OffsetOutOfRange { next, .. }) if next <= from => {}
                 Err(error) => return Err(error),
@@ -121,18 +122,26 @@ impl Tail {
         }
     }
 
-    /// The offset to start from. Waits if the log has no record of the requested time yet.
-    async fn begin(&self) -> Result<u64, ApiError> {
-        if self.request.start() != Start::Time {
-            return self.reader.start(&self.request).await;
-        }
-        loop {
-            let offsets = self.reader.since(&self.request).await?;
-            if !offsets.is_empty() {
-                return Ok(offsets.start);
+    /// Sets and returns the offset to start from. Waits if the log has no record of the requested time yet.
+    async fn begin(&mut self) -> Result<u64, ApiError> {
+        let Tail { reader, request, .. } = self;
+        let (start, has_records) = match request.start() {
+            Start::Time => match reader.since(request).await? {
+                none if none.is_empty() => (reader.wait_for_start(none.end, request).await?, false),
+                offsets => (offsets.start, true),
+            },
+            Start::Earliest => {
+                // A node that lags would wait at an offset that was trimmed long ago. A tail also works without a leader.
+                let (first, next) = reader.partition.range();
+                if first == next {
+                    _ = reader.while_in_service(reader.partition.confirmed_range()).await?;
+                }
+                let (first, next) = reader.partition.range();
+                (first, first < next)
             }
-            let appended = self.reader.partition.wait_for_time(offsets.end, start_time_ms(&self.request));
-            self.reader.while_in_service(appended).await?;
-        }
+            _ => (reader.start(request).await?, false),
+        };
+        (self.next, self.may_move) = (Some(start), has_records);
+        Ok(start)
     }
 }

@@ -142,7 +142,7 @@ impl Log for Grpc {
     }
 
     async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<Answers<ConsumeResponse>> {
-        let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request);
+        let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request).await;
         self.stream(Method::ConsumeStream, request, tail).await
     }
 

@@ -24,7 +24,12 @@ pub async fn begin(maker: Maker) {
         let acked = before.acked;
         let read = async {
             let mut records = caller.fresh().consume_stream(start).await.ok()?;
+            let end = world.applied_end(place);
             let first = records.next().await?.ok()?;
+            if start == Start::Latest && first.offset > end {
+                let what = format!("a tail was opened when the log had {end} records, and began at {}", first.offset);
+                world.complain("linearizable", what);
+            }
             began(&world, number, place, start, &first, before);
             let mut read = vec![first];
             // Reads what the log had at the beginning, which need not take long.

@@ -46,6 +46,7 @@ mod memory;
 mod metrics;
 mod mirror;
 mod node;
+mod overtaken;
 mod preloaded;
 mod process;
 mod read_only;

@@ -38,6 +38,8 @@ pub struct ClusterTail {
     cluster: Cluster,
     /// Where the next stream starts.
     start: Start,
+    /// A tail that waits for a time reads from an offset, so that it notices a trim. It drops the older records.
+    since_ms: Option<i64>,
     /// The node of each new stream must have this record.
     last: Option<LastRead>,
     stream: Option<Stream>,
@@ -53,7 +55,7 @@ struct Stream {
 
 impl ClusterTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, start, last: None, stream: None }
+        ClusterTail { cluster, start, since_ms: start.time_ms(), last: None, stream: None }
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -64,6 +66,15 @@ impl ClusterTail {
     /// [`Error::OtherHistory`] if the log has lost the last record that the tail returned.
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
     pub async fn next(&mut self) -> Result<Record, Error> {
+        loop {
+            let record = self.next_of_any_time().await?;
+            if self.since_ms.is_none_or(|since_ms| since_ms <= record.append_time_ms) {
+                return Ok(record);
+            }
+        }
+    }
+
+    async fn next_of_any_time(&mut self) -> Result<Record, Error> {
         // Within a batch, the offsets have no gap and no timer is needed. The last record restarts the idle time.
         if let Some(stream) = &mut self.stream
             && stream.records.received.decoded.len() > 1
@@ -95,8 +106,7 @@ impl ClusterTail {
     /// Makes the record at `offset` the next one.
     pub fn seek(&mut self, offset: u64) {
         self.start = Start::Offset(offset);
-        self.last = None;
-        self.stream = None;
+        (self.since_ms, self.last, self.stream) = (None, None, None);
     }
 
     /// The offset of the next record, if it is known.
@@ -159,8 +169,8 @@ impl ClusterTail {
         let client = self.cluster.bound(picked.client);
         let (start, last) = (&mut self.start, &mut self.last);
         let opening = Box::pin(async move {
-            if *start == Start::Earliest {
-                *start = end_if_empty(&client).await.map_or(*start, Start::Offset);
+            if start.offset().is_none() {
+                *start = end_if_empty(&client, *start).await.map_or(*start, Start::Offset);
             }
             match *last {
                 Some(last) => last.check(&client).await?,
@@ -216,10 +226,11 @@ impl ClusterTail {
     }
 }
 
-/// A tail that waits at an empty partition needs this offset. Otherwise its next stream would skip the records that
-/// were appended and trimmed meanwhile. `None` also if the node does not answer soon, as without a leader.
-async fn end_if_empty(client: &Client) -> Option<u64> {
-    let fetch = Fetch { start: Start::Earliest, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+/// The end of the partition, if it has no record from `start` on. A tail that waits needs this offset. Otherwise its next
+/// stream would skip the records that were appended and trimmed meanwhile. `None` also if the node does not answer
+/// soon, as without a leader.
+async fn end_if_empty(client: &Client, start: Start) -> Option<u64> {
+    let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
     let kept = clock::timeout(BEFORE_WAITS_MAX, client.fetch_batches(fetch)).await.ok()?.err()?.out_of_range()?;
-    kept.is_empty().then_some(kept.end)
+    (kept.is_empty() || start != Start::Earliest).then_some(kept.end)
 }

@@ -47,6 +47,8 @@ pub struct TopicTail {
     cluster: Cluster,
     /// Where a partition starts that the tail learns of.
     start: Start,
+    /// A tail that waits for a time reads from an offset, so that it notices a trim. It drops the older records.
+    since_ms: Option<i64>,
     places: BTreeMap<u32, Place>,
     /// The partitions that wait for a read, and the reads under way, the oldest first.
     due: VecDeque<u32>,
@@ -78,6 +80,8 @@ struct Place {
     last: Arc<OnceLock<LastRead>>,
     /// When the last read ended, unless it failed.
     answered: Option<Instant>,
+    /// The caller has named the offset, so the time of the start does not apply.
+    is_sought: bool,
 }
 
 impl Place {
@@ -90,6 +94,7 @@ impl Place {
             is_planned: false,
             last: Arc::default(),
             answered: None,
+            is_sought: false,
         }
     }
 }
@@ -98,7 +103,19 @@ impl TopicTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
         let (places, due, reads, received) = Default::default();
         let (is_described, is_selective) = (false, false);
-        TopicTail { cluster, start, places, due, reads, asking: None, is_described, is_selective, received, current: 0 }
+        TopicTail {
+            cluster,
+            start,
+            since_ms: start.time_ms(),
+            places,
+            due,
+            reads,
+            asking: None,
+            is_described,
+            is_selective,
+            received,
+            current: 0,
+        }
     }
 
     /// A tail without partitions. [`TopicTail::seek`] adds one. `cluster` must have the id of its topic.
@@ -115,7 +132,12 @@ impl TopicTail {
         loop {
             if let Some(record) = self.received.pop() {
                 let record = record.map_err(|error| TailError { partition: Some(self.current), error })?;
-                self.place(self.current).next = Start::Offset(record.offset + 1);
+                let is_early = self.since_ms.is_some_and(|since_ms| record.append_time_ms < since_ms);
+                let place = self.place(self.current);
+                place.next = Start::Offset(record.offset + 1);
+                if is_early && !place.is_sought {
+                    continue;
+                }
                 return Ok(record);
             }
             poll_fn(|context| self.poll_answer(context)).await?;
@@ -138,7 +160,7 @@ impl TopicTail {
         // A consumer seeks without its user's knowledge, so its tail must still notice another history afterwards.
         let last = self.drop_place(partition).filter(|_| self.is_selective);
         let last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
-        self.places.insert(partition, Place { last, ..Place::at(Start::Offset(offset), None) });
+        self.places.insert(partition, Place { last, is_sought: true, ..Place::at(Start::Offset(offset), None) });
         self.plan(partition);
     }
 
@@ -274,7 +296,10 @@ impl TopicTail {
             let new = match self.start {
                 Start::Latest => Place::at(Start::Offset(end), Some(end)),
                 // Records that are appended and trimmed before the next read must not go unnoticed.
-                Start::Earliest if partition.first_offset == end => Place::at(Start::Offset(end), Some(end)),
+                Start::Earliest | Start::Time(_) if partition.first_offset == end => {
+                    Place::at(Start::Offset(end), Some(end))
+                }
+                Start::Time(ms) if partition.last_time_ms < ms => Place::at(Start::Offset(end), Some(end)),
                 Start::Offset(offset) => Place::at(self.start, (offset == end).then_some(end)),
                 Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
             };
@@ -287,9 +312,7 @@ impl TopicTail {
         }
         self.plan_all();
         // All records of a partition that is added later are new.
-        if !matches!(self.start, Start::Time(_)) {
-            self.start = Start::Offset(0);
-        }
+        self.start = Start::Offset(0);
         self.is_described = true;
     }
 

@@ -88,6 +88,32 @@ async fn a_tail_names_the_partition_that_was_trimmed_and_goes_on_after_a_seek() 
 }
 
 #[tokio::test]
+async fn a_tail_that_waits_for_a_time_drops_older_records_and_notices_a_trim() {
+    with_topic(async |topic| {
+        let first = topic.partition(0);
+        topic.produce(record("old")).await.unwrap();
+        let start = Start::Time(i64::MAX);
+        let (mut one, mut all) = (first.tail(start), topic.topic_tail(start));
+        for end in [2, 3] {
+            first.produce(record("older than the start")).await.unwrap();
+            while one.offset() != Some(end) || all.offset(0) != Some(end) {
+                let pause = Duration::from_millis(10);
+                assert!(clock::timeout(pause, one.next()).await.is_err());
+                assert!(clock::timeout(pause, all.next()).await.is_err());
+            }
+        }
+        topic.set_topic(partitions(2)).await.unwrap();
+        topic.partition(1).produce_batch(vec![record("a"), record("b")]).await.unwrap();
+        topic.partition(1).trim(1).await.unwrap();
+        let failed = all.next().await.unwrap_err();
+        assert_eq!((failed.partition, failed.error.out_of_range()), (Some(1), Some(1..2)));
+        all.seek(1, 1);
+        assert_eq!(all.next().await.unwrap().value, "b");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
     with_topic(async |topic| {
         let producer = topic.producer(ProducerOptions::default());

@@ -65,7 +65,7 @@ pub async fn tail(
     let cluster = shown_cluster_id(service.cluster_id());
     let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));
     let place = if waits { Some(place(&reader, &cluster, request.offset).await) } else { None };
-    let events = consume_stream(reader, request.clone())?;
+    let events = consume_stream(reader, request.clone()).await?;
     // A browser gives up after an error status. After an error event it would reconnect again and again.
     if request.start() == Start::Offset && request.offset < first {
         return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
