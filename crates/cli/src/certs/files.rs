@@ -43,12 +43,21 @@ pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
             _ => cannot("write", path, &error.error),
         })?;
     }
-    Ok(())
+    files.iter().try_for_each(|file| sync_name(&file.path).map_err(|error| cannot("write", &file.path, &error)))
+}
+
+fn dir_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Lets a new file or directory survive a power loss.
+fn sync_name(path: &Path) -> io::Result<()> {
+    std::fs::File::open(dir_of(path))?.sync_all()
 }
 
 fn temporary(file: &New) -> io::Result<NamedTempFile> {
     let mode = if file.secret { 0o600 } else { 0o644 };
-    let dir = file.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = dir_of(&file.path);
     let mut temporary =
         tempfile::Builder::new().prefix(".seedlog-").permissions(Permissions::from_mode(mode)).tempfile_in(dir)?;
     temporary.write_all(file.text.as_bytes())?;
@@ -61,7 +70,9 @@ pub fn is_there(path: &Path) -> bool {
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| cannot("create the directory", dir, &error))
+    let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !is_there(dir)).collect();
+    let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_name));
+    created.map_err(|error| cannot("create the directory", dir, &error))
 }
 
 pub fn read(path: &Path) -> Result<String, Failure> {
