@@ -3,7 +3,7 @@
 
 use crate::error::{Damage, OpenError};
 use crate::purge::Start;
-use crate::segment::files::{StoreStart, read_state, read_store_start};
+use crate::segment::files::{StoreStart, no_longer_readable, read_state, read_store_start};
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{Scan, read_store, scan};
 use crate::segments::SegmentInfo;
@@ -150,19 +150,22 @@ impl LogFiles {
             let after = self.segments.partition_point(|segment| segment.first_index() <= first_damaged);
             first = first.min(after.saturating_sub(1));
         }
-        let mut checked = self.check_from(disk, dir, first)?;
-        // After the checks, a start reads the last committed entry and folds the entries after it. Damage there must be
-        // found now, while nothing is changed yet. If the state of the next segment names the committed entry, no scan
-        // is needed.
-        let at = checked.fold_starts_at();
-        let start = &mut checked.segments[at];
-        if start.before.is_none() && Some(start.info.first_index) > checked.committed {
-            start.before = self.segments[at].state(disk, dir).cloned();
+        let mut kept = 0;
+        loop {
+            let mut checked = self.check_from(disk, dir, first, kept)?;
+            // After the checks, a start reads the last committed entry and folds the entries after it. Damage there must be
+            // found now, while nothing is changed yet. If the state of the next segment names the committed entry, no scan
+            // is needed.
+            let at = checked.fold_starts_at();
+            let start = &mut checked.segments[at];
+            if start.before.is_none() && Some(start.info.first_index) > checked.committed {
+                start.before = self.segments[at].state(disk, dir).cloned();
+            }
+            if start.before.is_some() && (start.scanned.is_some() || Some(start.info.first_index) > checked.committed) {
+                return Ok(checked);
+            }
+            (first, kept) = (first.min(at), at);
         }
-        if start.before.is_none() || start.scanned.is_none() && Some(start.info.first_index) <= checked.committed {
-            return self.check_from(disk, dir, at);
-        }
-        Ok(checked)
     }
 
     /// Which segments to scan: those from the number `first` on, and each one after which the state must be computed.
@@ -171,12 +174,20 @@ impl LogFiles {
         let mut state_follows = true;
         for (at, segment) in self.segments.iter().enumerate().take(first + 1).rev() {
             scanned[at] = at >= first || !state_follows;
-            state_follows = segment.has_state && (!scanned[at] || segment.state(disk, dir).is_some());
+            state_follows = segment.has_state && (!scanned[at] || segment.state_once(disk, dir).is_some());
         }
         scanned
     }
 
-    fn check_from(&self, disk: &dyn Disk, dir: &Path, first_scanned: usize) -> Result<CheckedLog, OpenError> {
+    /// A checkpoint can have many MiB. So the result has only those of the first segment, of the last two, and of the
+    /// one with the number `kept`.
+    fn check_from(
+        &self,
+        disk: &dyn Disk,
+        dir: &Path,
+        first_scanned: usize,
+        kept: usize,
+    ) -> Result<CheckedLog, OpenError> {
         let to_scan = self.to_scan(disk, dir, first_scanned);
         let mut segments: Vec<CheckedSegment> = Vec::new();
         let mut before = self.before_first(disk, dir);
@@ -184,6 +195,9 @@ impl LogFiles {
         for (at, segment) in self.segments.iter().enumerate() {
             let first_index = segment.first_index();
             let store = path(dir, first_index, "store");
+            if let Some(old) = at.checked_sub(2).filter(|old| ![0, kept].contains(old)) {
+                segments[old].before = None;
+            }
             let computed = before.take();
             let is_needed = at == 0 || to_scan[at] || computed.is_some();
             let state = if is_needed { segment.state_once(disk, dir) } else { None };
@@ -195,23 +209,23 @@ impl LogFiles {
             }
             let state_missing = is_needed && state.is_none();
             // Only the first segment of a log that was never purged can lack both. Its state is the empty one.
-            let state_before = state.or(computed).or((at == 0).then(Checkpoint::default));
+            let state_before = computed.or(state).or((at == 0).then(Checkpoint::default));
             let next = self.segments.get(at + 1).map(|next| next.first_index());
             let StoreStart { header, bytes: length, .. } = segment.store;
             let info = SegmentInfo::new(first_index, header.salt, length);
             let scanned = if to_scan[at] {
                 let bytes = read_store(disk, &store)?;
-                let state_before = state_before.as_ref().expect("it was read, or computed from the segment before");
-                let scan = scan(&bytes, header.salt, state_before, None);
+                let state_before = state_before.as_ref().ok_or_else(|| no_longer_readable(dir, first_index))?;
+                let mut scan = scan(&bytes, header.salt, state_before, None);
                 // The scan stops at the first entry that this version does not know.
                 OpenError::check_level(&store, scan.after.state.level)?;
                 if let Some(damage) = scan.damage(&store, next) {
                     return Err(OpenError::Damaged(damage));
                 }
                 committed = committed.max(scan.committed);
-                before = Some(scan.after.clone());
-                if next.is_none() {
-                    tail_bytes = bytes;
+                match next {
+                    Some(_) => before = Some(std::mem::take(&mut scan.after)),
+                    None => tail_bytes = bytes,
                 }
                 Some(scan)
             } else {
@@ -227,7 +241,8 @@ impl LogFiles {
             if let Some(old) = at.checked_sub(SCANNED_MAX).filter(|old| *old > 0)
                 && Some(segments[old + 1].info.first_index) <= committed
             {
-                segments[old].forget_scan();
+                // The segment is sound and committed. Its index stays as it is, because each read checks the index.
+                segments[old].scanned = None;
             }
         }
         // Only committed entries are purged.
@@ -253,7 +268,7 @@ impl LogFiles {
         let mut bytes = 0;
         let mut first = self.segments.len();
         for (at, segment) in self.segments.iter().enumerate().rev() {
-            // The checkpoints of each scanned segment stay in memory, however small the segment is.
+            // The scan of a segment decodes a whole state, however small the segment is.
             bytes += segment.store.bytes.max((bytes_max / SCANNED_MAX as u64).min(1 << 30));
             // Always scan the last two segments, because the last one may be empty.
             if at + 2 < self.segments.len() && bytes > bytes_max {
@@ -268,21 +283,14 @@ impl LogFiles {
 /// A segment that passed the checks.
 pub(crate) struct CheckedSegment {
     pub info: SegmentInfo,
-    /// The state file is missing or damaged, and `before` has its content.
+    /// The state file is missing or damaged.
     pub state_missing: bool,
-    /// The checkpoint before the first entry. `None` if the checks did not need it.
+    /// The checkpoint before the first entry. `None` if the checks did not need it, or did not keep it.
     pub before: Option<Checkpoint>,
     pub entries_if_closed: Option<u32>,
-    /// `None` if the store was not read, or if the start does not need the result.
+    /// `None` if the store was not read, or if the start does not need the result. Only the scan of the last
+    /// segment has its `after`.
     pub scanned: Option<Scan>,
-}
-
-impl CheckedSegment {
-    /// Frees the memory of a sound, committed segment. Its index stays as it is: each read checks the index.
-    fn forget_scan(&mut self) {
-        self.scanned = None;
-        self.before.take_if(|_| !self.state_missing);
-    }
 }
 
 pub(crate) struct CheckedLog {
@@ -332,8 +340,19 @@ mod tests {
         let files = LogFiles::read(&*disk, dir.path()).unwrap();
         let checked = files.check(&*disk, dir.path(), 0, Some(0)).unwrap();
         assert!(checked.segments.len() >= 40);
-        let kept = checked.segments.iter().filter(|it| it.before.is_some() || it.scanned.is_some()).count();
+        let kept = checked.segments.iter().filter(|it| it.before.is_some()).count();
+        let scans = checked.segments.iter().flat_map(|it| &it.scanned);
+        assert_eq!((scans.clone().count(), scans.filter(|it| it.after.last.is_some()).count()), (SCANNED_MAX + 1, 1));
         let read = files.segments.iter().filter(|it| it.state.get().is_some()).count();
-        assert_eq!((kept, read), (SCANNED_MAX + 1, 2));
+        assert_eq!((kept, read), (3, 2));
+
+        // The start computes all states again, although the check does not keep them.
+        drop(writer);
+        let states = || (1..40).map(|index| path(dir.path(), index, "state"));
+        let contents = || states().map(|state| std::fs::read(state).unwrap()).collect::<Vec<_>>();
+        let before = contents();
+        states().for_each(|state| std::fs::remove_file(state).unwrap());
+        open(disk, dir.path(), Config::default()).unwrap();
+        assert_eq!(contents(), before);
     }
 }

@@ -9,9 +9,9 @@ use crate::error::OpenError;
 use crate::purge::{Start, start_after};
 use crate::reader::Reader;
 use crate::repair::damaged_from;
-use crate::segment::files::{Segment, mark_closed, write_state};
+use crate::segment::files::{Segment, mark_closed, no_longer_readable, read_state_again, write_state};
 use crate::segment::name::path;
-use crate::segment::scan::Scan;
+use crate::segment::scan::{Scan, read_store, scan};
 use crate::segments::{SegmentInfo, Segments, Table};
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::EntryId;
@@ -90,7 +90,10 @@ impl CheckedLog {
             disk.remove_if_exists(leftover).map_err(io_at("remove", leftover))?;
         }
         let mut active = None;
-        for checked in &self.segments {
+        for (at, checked) in self.segments.iter().enumerate() {
+            if checked.state_missing {
+                self.write_state(&*disk, dir, at)?;
+            }
             active = checked.complete(&*disk, dir, config.index_rows_max)?;
         }
         let active = Arc::new(active.expect("the last segment is always scanned"));
@@ -142,16 +145,30 @@ impl CheckedLog {
         };
         Ok(Opened { writer, reader, recovered })
     }
+
+    /// Writes the state of the segment with the number `at`. The states of the earlier segments must be sound.
+    fn write_state(&self, disk: &dyn Disk, dir: &Path, at: usize) -> Result<(), OpenError> {
+        let before = match &self.segments[at].before {
+            Some(before) => before.clone(),
+            None => {
+                let SegmentInfo { first_index, salt, .. } = self.segments[at - 1].info;
+                let store = read_store(disk, &path(dir, first_index, "store"))?;
+                scan(&store, salt, &read_state_again(disk, dir, first_index)?, None).after
+            }
+        };
+        let first_index = self.segments[at].info.first_index;
+        // The store may have been damaged since the check.
+        if before.next_index() != first_index {
+            return Err(no_longer_readable(dir, first_index));
+        }
+        write_state(disk, dir, &before).map_err(io_at("write", &path(dir, first_index, "state")))
+    }
 }
 
 impl CheckedSegment {
-    /// Writes the state if it is missing or damaged. If the store was scanned, opens the segment and corrects its index.
+    /// If the store was scanned, opens the segment and corrects its index.
     fn complete(&self, disk: &dyn Disk, dir: &Path, index_rows_max: u32) -> Result<Option<Segment>, OpenError> {
         let SegmentInfo { first_index, salt, .. } = self.info;
-        if let Some(before) = self.before.as_ref().filter(|_| self.state_missing) {
-            let state = path(dir, first_index, "state");
-            write_state(disk, dir, before).map_err(io_at("write", &state))?;
-        }
         let Some(scan) = &self.scanned else { return Ok(None) };
         let scanned = scan.rows.len() as u32;
         let rows = self.entries_if_closed.unwrap_or(index_rows_max.max(scanned));

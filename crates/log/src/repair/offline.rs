@@ -68,7 +68,14 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
             continue;
         }
         let new_start = start.filter(|start| start.next_index() >= segment.first_index);
-        let Some(before) = new_start.or(segment.state.as_ref()).or(fold_after.as_ref()) else {
+        let sound = segment.header.filter(|_| segment.is_sound() && segment.sound_end() >= end && new_start.is_none());
+        let state_follows = survey.segments.get(at + 1).is_some_and(|next| next.state.is_some());
+        if sound.is_some() && !segment.state_damaged && state_follows {
+            fold_after = None;
+            continue;
+        }
+        let state = survey.state(disk, dir, at)?;
+        let Some(before) = new_start.or(state.as_ref()).or(fold_after.as_ref()) else {
             // The state is missing, and the previous segment, from which it is computed, is not complete yet. Later
             // segments must not wait for it: the copies may come only after the end is cut.
             continue;
@@ -76,13 +83,13 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
         if segment.state_damaged && new_start.is_none() {
             write_state(disk, dir, before)?;
         }
-        let next_state = survey.segments.get(at + 1).and_then(|next| next.state.as_ref());
-        let sound = segment.header.filter(|_| segment.is_sound() && segment.sound_end() >= end && new_start.is_none());
         fold_after = match sound {
             None => {
-                SegmentRepair { disk, dir, config, copies: &plan.copies, segment, end, next_state }.repair(before)?
+                let next_state = survey.state(disk, dir, at + 1)?;
+                let (copies, state, next_state) = (&plan.copies, state.as_ref(), next_state.as_ref());
+                SegmentRepair { disk, dir, config, copies, segment, end, state, next_state }.repair(before)?
             }
-            Some(header) if next_state.is_none() => {
+            Some(header) if !state_follows => {
                 let store = read_store(disk, &path(dir, segment.first_index, "store"))?;
                 Some(scan(&store, header.salt, before, Some(end - segment.first_index)).after)
             }
@@ -108,6 +115,7 @@ struct SegmentRepair<'a> {
     copies: &'a BTreeMap<u64, Entry>,
     segment: &'a SegmentSurvey,
     end: u64,
+    state: Option<&'a Checkpoint>,
     next_state: Option<&'a Checkpoint>,
 }
 
@@ -153,7 +161,7 @@ impl SegmentRepair<'_> {
         salvage: &Salvage,
         to: u64,
     ) -> Result<Checkpoint, OpenError> {
-        let SegmentRepair { disk, dir, config, copies, segment, end, next_state } = *self;
+        let SegmentRepair { disk, dir, config, copies, segment, end, state, next_state } = *self;
         let first_index = before.next_index();
         let new = StoreHeader { first_index, salt: config.salt, owner: config.owner };
         let after = next_state.filter(|_| to == end);
@@ -162,7 +170,7 @@ impl SegmentRepair<'_> {
             StoreRewrite { header, before, salvage, copies, indexes: first_index..to, after }.write(disk, dir)?;
         let io = |error| OpenError::Io { what: "replace", path: path(dir, first_index, "store"), error };
         new_store.replace(disk).map_err(io)?;
-        if first_index != segment.first_index || segment.state.as_ref() != Some(before) {
+        if first_index != segment.first_index || state != Some(before) {
             write_state(disk, dir, before)?;
         }
         Ok(new_store.after)

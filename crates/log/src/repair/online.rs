@@ -9,7 +9,7 @@ use crate::error::{OpenError, ReadError, WriteError};
 use crate::reader::Reader;
 use crate::repair::damaged_from;
 use crate::repair::rewrite::{NewStore, StoreRewrite};
-use crate::repair::survey::{Missing, SegmentSurvey, missing_of};
+use crate::repair::survey::{Missing, SegmentSurvey, StateSummary, missing_of};
 use crate::segment::files::{Segment, read_state, write_state};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
@@ -106,9 +106,9 @@ impl SegmentRepairer {
                 }
             },
         };
-        let mut survey = SegmentSurvey::take(&*self.disk, &self.dir, segment.first_index)?;
+        let (mut survey, _) = SegmentSurvey::take(&*self.disk, &self.dir, segment.first_index)?;
         survey.state_damaged = self.state(segment.first_index).as_ref() != Some(&before);
-        survey.state = Some(before.clone());
+        survey.state = Some(StateSummary::of(&before));
         survey.header = survey.header.filter(|header| header.salt == segment.salt);
         if survey.is_sound() && survey.sound_end() >= end && !survey.state_damaged {
             return Ok(Examined::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None })));

@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::error::OpenError;
 use crate::purge::Start;
 use crate::repair::salvage::{Salvage, SalvageSummary, read_readable};
-use crate::segment::files::{read_state, read_store_header};
+use crate::segment::files::{read_state, read_state_again, read_store_header};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::{parse_name, path};
 use crate::state::checkpoint::Checkpoint;
@@ -49,20 +49,38 @@ pub struct DamageReport {
     pub damaged: bool,
 }
 
-/// The remains of one segment. The entries themselves are not kept, because a log can be larger than the memory.
+/// What a survey keeps of a sound state.
+pub(crate) struct StateSummary {
+    last: Option<EntryId>,
+    membership: Bytes,
+}
+
+impl StateSummary {
+    pub fn of(state: &Checkpoint) -> StateSummary {
+        StateSummary { last: state.last, membership: Bytes::copy_from_slice(&state.membership) }
+    }
+}
+
+/// The remains of one segment. Neither its entries nor its state are kept, because those of all segments can be larger
+/// than the memory.
 pub(crate) struct SegmentSurvey {
     pub first_index: u64,
     pub header: Option<StoreHeader>,
     /// Reading the store's header failed with an I/O error.
     pub header_unreadable: bool,
-    pub state: Option<Checkpoint>,
+    pub state: Option<StateSummary>,
     /// The state file exists, but its content is damaged.
     pub state_damaged: bool,
     pub salvaged: SalvageSummary,
 }
 
 impl SegmentSurvey {
-    pub fn take(disk: &dyn Disk, dir: &Path, first_index: u64) -> Result<SegmentSurvey, OpenError> {
+    /// Also returns the segment's state, if it is sound.
+    pub fn take(
+        disk: &dyn Disk,
+        dir: &Path,
+        first_index: u64,
+    ) -> Result<(SegmentSurvey, Option<Checkpoint>), OpenError> {
         let state = read_state(disk, dir, first_index);
         let state_damaged = state.is_err();
         let mut state = state.unwrap_or_default();
@@ -77,13 +95,13 @@ impl SegmentSurvey {
             first_index,
             header,
             header_unreadable,
-            state,
+            state: state.as_ref().map(StateSummary::of),
             state_damaged,
             salvaged: SalvageSummary::default(),
         };
         let (salvage, unreadable) = survey.salvage(disk, dir)?;
         survey.salvaged = SalvageSummary::of(&salvage, unreadable);
-        Ok(survey)
+        Ok((survey, state))
     }
 
     /// The sound frames of the store, and whether a part of the store could not be read.
@@ -109,6 +127,8 @@ impl SegmentSurvey {
 /// The remains of all segments.
 pub(crate) struct DamageSurvey {
     pub segments: Vec<SegmentSurvey>,
+    /// The state of the first segment.
+    first_state: Option<Checkpoint>,
     pub committed: Option<u64>,
     /// Index after the last entry. In the newest segment, only entries count that were certainly synced, and the sound
     /// ones directly after them.
@@ -135,9 +155,12 @@ impl DamageSurvey {
                 _ => {}
             }
         }
-        let mut segments = Vec::new();
+        let (mut segments, mut first_state) = (Vec::new(), None);
         for index in indexes {
-            let segment = SegmentSurvey::take(disk, dir, index)?;
+            let (segment, state) = SegmentSurvey::take(disk, dir, index)?;
+            if segments.is_empty() {
+                first_state = state;
+            }
             if let Some(header) = segment.header {
                 config.owner.check_owner(&path(dir, index, "store"), header.owner)?;
             }
@@ -145,8 +168,9 @@ impl DamageSurvey {
         }
         if let Some(Start { before, .. }) = start {
             // The file `start` contains this state, too. The copy there is the one to use.
-            segments[0].state_damaged |= segments[0].state.as_ref() != Some(&before);
-            segments[0].state = Some(before);
+            segments[0].state_damaged |= first_state.as_ref() != Some(&before);
+            segments[0].state = Some(StateSummary::of(&before));
+            first_state = Some(before);
         }
         let states = segments.iter().filter_map(|segment| segment.state.as_ref());
         let purged = states.clone().next().and_then(|state| state.last).map(|last| last.index);
@@ -159,7 +183,18 @@ impl DamageSurvey {
         let end_lost = is_closed || newest.header.is_none() && !newest.header_unreadable;
         // An unreadable part may contain another batch.
         let end_unknown = end_lost || newest.header.is_none() || newest.salvaged.unreadable;
-        Ok(DamageSurvey { committed, end, end_unknown, end_lost, segments })
+        Ok(DamageSurvey { committed, end, end_unknown, end_lost, segments, first_state })
+    }
+
+    /// The state of the segment with the number `at`, if the survey has found it sound.
+    pub fn state(&self, disk: &dyn Disk, dir: &Path, at: usize) -> Result<Option<Checkpoint>, OpenError> {
+        match self.segments.get(at) {
+            _ if at == 0 => Ok(self.first_state.clone()),
+            Some(SegmentSurvey { state: Some(_), first_index, .. }) => {
+                read_state_again(disk, dir, *first_index).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Index after the last entry of the segment with the number `at`.
@@ -266,7 +301,7 @@ impl EntrySource {
 
     /// The checkpoint before the log's first entry.
     pub fn first_checkpoint(&self) -> Checkpoint {
-        self.survey.segments[0].state.clone().unwrap_or_default()
+        self.survey.first_state.clone().unwrap_or_default()
     }
 
     /// The sound entries of `from..to`, up to the first missing one or the end of the segment. At least one if there is

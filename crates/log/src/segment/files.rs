@@ -130,6 +130,17 @@ pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Resul
     }
 }
 
+/// As [`read_state`], for a file that was sound a moment ago.
+pub(crate) fn read_state_again(disk: &dyn Disk, dir: &Path, first_index: u64) -> Result<Checkpoint, OpenError> {
+    read_state(disk, dir, first_index).ok().flatten().ok_or_else(|| no_longer_readable(dir, first_index))
+}
+
+/// The error for a state that a check could read or compute, and a later step cannot. The next check sees the damage.
+pub(crate) fn no_longer_readable(dir: &Path, first_index: u64) -> OpenError {
+    let error = io::Error::other("it was readable a moment ago");
+    OpenError::Io { what: "read", path: path(dir, first_index, "state"), error }
+}
+
 /// The header and the length of a store.
 pub(crate) struct StoreStart {
     pub header: StoreHeader,
