@@ -4,7 +4,7 @@
 use crate::node::Node;
 use crate::status::Role;
 use crate::types::Proposal;
-use seedlog_log::{Command, EntryId, Location, PartitionId, PartitionState, ReadError, Reader, Retention};
+use seedlog_log::{Command, EntryId, Location, Outcome, PartitionId, PartitionState, ReadError, Reader, Retention};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, select};
 use std::collections::BTreeMap;
@@ -165,7 +165,9 @@ async fn apply(node: &Node, checked: &mut BTreeMap<PartitionId, Limited>) -> Res
     let (mut points, mut unreadable) = (Vec::new(), Ok(()));
     for (point, limited) in found {
         match point {
-            Ok(point) if point > limited.partition.first_offset => points.push((limited.partition.id, point)),
+            Ok(point) if point > limited.partition.first_offset => {
+                points.push((limited.partition.id, point, limited.retention))
+            }
             Ok(_) => _ = checked.insert(limited.partition.id, limited),
             // A relocation has moved the records, and the next check finds them.
             Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
@@ -173,8 +175,10 @@ async fn apply(node: &Node, checked: &mut BTreeMap<PartitionId, Limited>) -> Res
             Err(error) => unreadable = Err(error),
         }
     }
-    if let partitions @ 1.. = points.len() {
-        node.submit_command(Command::Trim(points)).await?;
+    if !points.is_empty()
+        && let Outcome::Trimmed(trimmed) = node.submit_command(Command::ApplyRetention(points)).await?
+        && let partitions @ 1.. = trimmed.len()
+    {
         tracing::info!(partitions, "trimmed by retention");
     }
     Ok(unreadable?)

@@ -6,7 +6,7 @@ use crate::state::groups::GroupChange;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, TopicId};
 use crate::state::relocation::Relocation;
-use crate::state::settings::TopicChange;
+use crate::state::settings::{Retention, TopicChange};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -61,6 +61,9 @@ pub enum Command {
     },
     /// The frames of the records follow the command in the payload.
     Relocate(Relocation),
+    /// As [`Command::Trim`], with the limits from which the leader computed each offset. A partition keeps its records if
+    /// its limits have changed since.
+    ApplyRetention(Vec<(PartitionId, u64, Retention)>),
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -68,7 +71,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 12 } else { 11 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 13 } else { 12 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -137,6 +140,7 @@ mod tests {
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
                 &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4],
             ),
+            (Command::ApplyRetention(vec![(9, 8, Retention { bytes_max: 7, age_ms_max: 6 })]), &[11, 1, 9, 8, 7, 6]),
         ] {
             assert_eq!(command.encode(), bytes);
             assert_eq!((Command::decode(bytes), unknown_tag(bytes)), (Ok(command), None));

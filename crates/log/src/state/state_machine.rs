@@ -191,6 +191,11 @@ impl State {
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Trimmed(points.into_iter().map(|(id, offset)| self.topics_mut().trim(id, offset)).collect())
             }
+            Command::ApplyRetention(points) => {
+                let limits = |id| self.topics.with_settings(id).map(|(_, settings)| settings.limits());
+                let current = points.into_iter().filter(|(id, _, retention)| limits(*id) == Some(*retention));
+                self.run(Command::Trim(current.map(|(id, offset, _)| (id, offset)).collect()), entry)?
+            }
             Command::ContinueAt { partition, offset, expected_offset, fencing_token } => {
                 self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token)?;
                 self.deleted_end = entry.index.saturating_add(1);

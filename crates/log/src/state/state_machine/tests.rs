@@ -203,3 +203,15 @@ fn a_time_count_that_began_in_another_term_is_void() {
 fn a_feature_level_never_goes_down_and_only_the_leader_that_asked_the_members_raises_it() {
     check("raise7 raise1 raise8@0 raise8", "level7 level7 nothing level8");
 }
+
+#[test]
+fn retention_trims_nothing_after_its_limit_has_changed() {
+    let limited = |age_ms_max| crate::Retention { age_ms_max, bytes_max: 0 };
+    for (now_ms, trimmed) in [(5, vec![Some(2)]), (6, vec![]), (0, vec![])] {
+        let mut state = State::default();
+        state.apply(&entry(0, "3")).unwrap();
+        let change = TopicChange { age_ms_max: Some(now_ms), ..TopicChange::default() };
+        state.try_out(Command::SetTopic { topic: 0, change }).unwrap();
+        assert_eq!(state.try_out(Command::ApplyRetention(vec![(0, 2, limited(5))])), Ok(Outcome::Trimmed(trimmed)));
+    }
+}
