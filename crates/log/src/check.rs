@@ -348,11 +348,10 @@ mod tests {
 
         // The start computes all states again, although the check does not keep them.
         drop(writer);
-        let states = || (1..40).map(|index| path(dir.path(), index, "state"));
-        let contents = || states().map(|state| std::fs::read(state).unwrap()).collect::<Vec<_>>();
-        let before = contents();
-        states().for_each(|state| std::fs::remove_file(state).unwrap());
-        open(disk, dir.path(), Config::default()).unwrap();
-        assert_eq!(contents(), before);
+        let states = || (1..40).map(|index| read_state(&*disk, dir.path(), index).unwrap()).collect::<Vec<_>>();
+        let before = states();
+        (1..40).for_each(|index| disk.remove(&path(dir.path(), index, "state")).unwrap());
+        open(disk.clone(), dir.path(), Config::default()).unwrap();
+        assert_eq!(states(), before);
     }
 }
