@@ -29,6 +29,7 @@ pub mod ping;
 mod serve_forward;
 mod service;
 pub mod stuck;
+mod unanswered;
 
 pub use entries::{EntryQuery, take_entries};
 pub use forward::{Applied, Forwarder};

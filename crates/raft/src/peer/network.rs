@@ -6,6 +6,7 @@ use super::append_requests::AppendRequests;
 use super::clocks::PeerClocks;
 use super::contact::{Contact, LeaderHints};
 use super::entries::EntryQuery;
+use super::unanswered::Unanswered;
 use crate::error::LeaderHint;
 use crate::journal::Action;
 use crate::peer::addresses::Addresses;
@@ -68,6 +69,7 @@ pub struct Peers {
     /// Clients for the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
     group_clients: Arc<Mutex<Vec<SharedClient>>>,
     group_call_bytes: Arc<Semaphore>,
+    unanswered: Unanswered,
     acknowledged: Acknowledged,
     clocks: PeerClocks,
     contact: Contact,
@@ -85,6 +87,7 @@ impl Peers {
             clients: Arc::default(),
             group_clients: Arc::default(),
             group_call_bytes: Arc::new(Semaphore::new(GROUP_CALL_BYTES_MAX)),
+            unanswered: Unanswered::default(),
             acknowledged: Acknowledged::default(),
             clocks: PeerClocks::default(),
             contact: Contact::new(),
@@ -132,7 +135,9 @@ impl Peers {
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
         let mut client = self.client(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
+        self.unanswered.begin(leader.node_id)?;
         let answer = as_encoded(with_timeout(self.patience, client.read_index(request)).await?.into_inner())?;
+        self.unanswered.note_answer(leader.node_id);
         answer.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
     }
 
@@ -151,7 +156,9 @@ impl Peers {
         let shared = self.group_client(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
+        self.unanswered.begin(leader.node_id)?;
         let answer = as_encoded(with_timeout(longest, shared.1.clone().coordinate(request)).await?.into_inner())?;
+        self.unanswered.note_answer(leader.node_id);
         groups::Response::decode(&answer.response).ok_or_else(|| Status::internal("the answer does not decode"))
     }
 
@@ -390,6 +397,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
             // openraft's pause after a failure happens before the first request. So the connection is opened only after
             // that request arrives, and a node that is down is not called without pause.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
+            // A leader also opens a stream for each read that it confirms.
+            self.peers.unanswered.begin(self.target).map_err(|status| self.unreachable(&status))?;
             let mut client = self.client()?;
             let in_flight = InFlight::default();
             let route = self.route();
@@ -430,6 +439,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 let sent = in_flight.answered();
                 if let Ok(answer) = &answer {
                     link.peers.contact.note_report(link.target, answer);
+                    link.peers.unanswered.note_answer(link.target);
                 }
                 let answer = answer.and_then(as_encoded).map_err(|status| {
                     if status.code() == Code::DataLoss {

@@ -1,0 +1,55 @@
+//! Limits the calls that clients cause at a node that does not answer.
+//!
+//! A cancelled call stays in the queue of its connection while the other node reads nothing. It no longer counts for
+//! its client, so clients could fill the memory with such calls.
+
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tonic::Status;
+
+const CALLS_MAX: usize = 2048;
+/// Beyond the limit, one call passes so often. Its answer ends the limit.
+const PROBE_EVERY: Duration = Duration::from_millis(50);
+
+/// By node: how many calls have begun since its last answer, and when the last one began.
+#[derive(Clone, Default)]
+pub struct Unanswered(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
+
+impl Unanswered {
+    /// # Errors
+    /// If the call must not be made.
+    pub fn begin(&self, node_id: u64) -> Result<(), Status> {
+        self.begin_at(node_id, clock::now())
+    }
+
+    fn begin_at(&self, node_id: u64, now: Instant) -> Result<(), Status> {
+        let mut nodes = self.0.lock().expect("no holder panics");
+        let (calls, last) = nodes.entry(node_id).or_insert((0, now));
+        if *calls >= CALLS_MAX && now < *last + PROBE_EVERY {
+            return Err(Status::unavailable(format!("the node has not answered the last {calls} calls")));
+        }
+        (*calls, *last) = (*calls + 1, now);
+        Ok(())
+    }
+
+    pub fn note_answer(&self, node_id: u64) {
+        self.0.lock().expect("no holder panics").remove(&node_id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_node_gets_only_probes_until_it_answers() {
+        let (unanswered, start) = (Unanswered::default(), clock::now());
+        let passed = |node_id, now| (0..2 * CALLS_MAX).filter(|_| unanswered.begin_at(node_id, now).is_ok()).count();
+        let later = start + PROBE_EVERY;
+        assert_eq!([passed(1, start), passed(1, later), passed(2, later)], [CALLS_MAX, 1, CALLS_MAX]);
+        unanswered.note_answer(1);
+        assert_eq!([passed(1, later), passed(2, later)], [CALLS_MAX, 0]);
+    }
+}
