@@ -1,6 +1,7 @@
 //! `grpc.health.v1`: a node is serving under the same conditions as `/readyz` answers 200: a majority of the voters is
 //! reachable, the node has applied an entry of the current term, and is not stopping. A node with a full disk is
 //! serving, since clients can still read. A watch that began before the log was open continues afterwards.
+//! An open watch is not told when the certificate becomes unusable.
 //!
 //! The simulation does not include this service.
 
@@ -11,6 +12,7 @@ use futures_util::stream::{self, BoxStream};
 use seedlog_api::v1::{admin_service_server, group_service_server, log_server};
 use seedlog_raft::Monitor;
 use seedlog_runtime::rpc::Services;
+use seedlog_runtime::tls::{expired_certificates, server_certificate_fault};
 use seedlog_runtime::{select, watch};
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -46,7 +48,9 @@ struct Answers {
 
 impl Answers {
     fn serves(&self) -> bool {
-        self.service.as_ref().is_some_and(|service| service.monitor().is_ready() && !service.stopping().is_set())
+        let takes_clients = server_certificate_fault().is_none() && !expired_certificates().contains(&"server");
+        takes_clients
+            && self.service.as_ref().is_some_and(|service| service.monitor().is_ready() && !service.stopping().is_set())
     }
 }
 

@@ -101,6 +101,9 @@ impl Security {
         config.tls = Some(ServerTls::open(disk, server, config.rpc_host(), subject_of, only_nodes(acl.clone())).await?);
         config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())));
         config.acl = Some(acl);
+        if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
+            tracing::error!("the server certificate {fault}, so no client can connect");
+        }
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);
             if expires_ms < clock::wall_ms() as i64 {

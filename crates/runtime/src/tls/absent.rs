@@ -7,6 +7,11 @@ pub enum ServerTls {}
 pub enum ClientTls {}
 
 /// The simulation has no certificates.
+pub fn server_certificate_fault() -> Option<&'static str> {
+    None
+}
+
+/// The simulation has no certificates.
 pub fn expired_certificates() -> Vec<&'static str> {
     Vec::new()
 }

@@ -1,4 +1,4 @@
-//! When the certificates expire that this process uses, for the metrics.
+//! When the certificates are valid that this process uses, for the metrics and the health checks.
 
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
@@ -8,6 +8,8 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
 static EXPIRIES: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
+/// The Unix time from which the server's certificate is valid, and whether it is for servers.
+static SERVER: Mutex<(i64, bool)> = Mutex::new((0, true));
 static REJECTED: AtomicU64 = AtomicU64::new(0);
 
 /// The certificates of this process.
@@ -28,6 +30,25 @@ pub fn certificate_state() -> CertificateState {
 pub fn expired_certificates() -> Vec<&'static str> {
     let now = (crate::clock::wall_ms() / 1000).cast_signed();
     certificate_state().expiries.into_iter().filter(|(_, second)| *second < now).map(|(file, _)| file).collect()
+}
+
+/// Why each client refuses the server's certificate, whichever CA it trusts, apart from its expiry. The text continues
+/// "the certificate".
+pub fn server_certificate_fault() -> Option<&'static str> {
+    match *SERVER.lock().expect("no holder panics") {
+        (_, false) => Some("is not for servers"),
+        (from, _) if from > (crate::clock::wall_ms() / 1000).cast_signed() => Some("is not valid yet"),
+        _ => None,
+    }
+}
+
+/// As [`note`], for the chain that the server shows.
+pub fn note_server(chain: &[CertificateDer<'_>]) {
+    note("server", chain);
+    if let Some(Ok((_, own))) = chain.first().map(|own| X509Certificate::from_der(own)) {
+        let is_for_servers = own.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
+        *SERVER.lock().expect("no holder panics") = (own.validity().not_before.timestamp(), is_for_servers);
+    }
 }
 
 /// Notes that the `certificates` of a file are in use from now on.

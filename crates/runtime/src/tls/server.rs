@@ -166,7 +166,7 @@ impl Current {
         let (clients, peers) = (verifier(clients, &files.client_ca)?, verifier(peers, &files.peer_ca)?);
         let current = Current { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
         check(&current)?;
-        expiry::note("server", &current.chain);
+        expiry::note_server(&current.chain);
         expiry::note("server_ca", &certificates(&files.client_ca, client_ca)?);
         expiry::note("peer_ca", &certificates(&files.peer_ca, peer_ca)?);
         Ok(current)

@@ -5,7 +5,7 @@ use super::failure::Failure;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_raft::{StopReason, Unready};
-use seedlog_runtime::tls::expired_certificates;
+use seedlog_runtime::tls::{expired_certificates, server_certificate_fault};
 use serde_json::json;
 
 /// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
@@ -33,6 +33,7 @@ pub fn not_ready(service: &Service) -> Vec<&'static str> {
     let stops = [
         ("SHUTTING_DOWN", service.stopping().is_set() || stopped == Some(StopReason::Shutdown)),
         ("CERTIFICATE_EXPIRED", expired_certificates().contains(&"server")),
+        ("CERTIFICATE_UNUSABLE", server_certificate_fault().is_some()),
         ("NODE_FAILED", matches!(stopped, Some(StopReason::Failed(_)))),
     ];
     let unready = service.monitor().why_not_ready().map(|why| match why {

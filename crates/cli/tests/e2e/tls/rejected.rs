@@ -46,3 +46,16 @@ fn a_certificate_that_is_expired_at_the_start_is_logged() {
     within(SOON, || node.stderr().contains("the server certificate expired at").then_some(()));
     within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_EXPIRED").then_some(()));
 }
+
+#[test]
+fn a_node_that_starts_with_the_certificate_of_a_client_is_not_ready_until_it_gets_another() {
+    let Secured { node, certs, .. } = &Secured::start(|certs: &Certs| {
+        for ending in [".pem", "-key.pem"] {
+            std::fs::copy(certs.file(&format!("root-client{ending}")), certs.file(&format!("server{ending}"))).unwrap();
+        }
+    });
+    within(SOON, || node.stderr().contains("the server certificate is not for servers").then_some(()));
+    within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_UNUSABLE").then_some(()));
+    certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
+    within(SOON, || (node.curl("GET", "/readyz", "").status == 200).then_some(()));
+}
