@@ -333,6 +333,7 @@ async fn update(node: &Node, stuck: &mut Stuck) -> bool {
         // An idle leader has no entries that would show a stalled disk.
         let is_member = |node_id: &u64| seen.membership_config.membership().get_node(node_id).is_some();
         stuck.extend(contact.reporting(|report| report.disk_stalled).into_iter().filter(is_member));
+        stuck.extend(own.is_disk_stalled.load(Ordering::Relaxed).then_some(seen.id));
         // The majority may be lost only through silent and stuck voters together.
         let without_entries = &stuck | &node.monitor().silent_voters(&seen);
         if !stuck.is_empty() && !is_majority_without(&seen, &without_entries) {

@@ -147,6 +147,19 @@ fn an_idle_leader_is_not_ready_while_stalled_and_silent_followers_leave_it_no_ma
     within(SOON, || is_stuck(&cluster.nodes[0]));
 }
 
+#[test]
+fn a_follower_is_not_ready_while_the_disks_of_its_leader_and_of_the_other_follower_are_stalled() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
+    let leader = cluster.leader(&cluster.nodes[0]).unwrap();
+    let followers: Vec<&Node> = cluster.nodes.iter().filter(|node| node.rpc != leader.rpc).collect();
+    cluster.choose(followers[0], true);
+    must(&["produce", "--addr", &leader.rpc], b"a\n");
+    cluster.choose(leader, true);
+    assert!(!run(&["produce", "--timeout", "2s", "--addr", &leader.rpc], b"b\n").status.success());
+    within(SOON, || (readyz(followers[1]).0 == 503).then_some(()));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unanswered_requests_keep_only_the_last_value_of_a_repeated_field() {
     let dir = tempfile::tempdir().unwrap();
