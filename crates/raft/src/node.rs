@@ -68,7 +68,7 @@ pub(crate) struct Group {
     pub pristine: bool,
     /// Wakes the callers of [`Monitor::out_of_service`].
     pub is_out_of_service: watch::Sender<bool>,
-    /// Whether the disk was stalled at the last two checks. A follower tells this to its leader.
+    /// Whether the disk was stalled at the last two checks. The node reports this to its leader or its followers.
     pub is_disk_stalled: AtomicBool,
     /// What this node knows of its own membership. `ready.rs` updates both.
     pub was_member: AtomicBool,

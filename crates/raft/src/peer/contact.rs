@@ -41,7 +41,7 @@ pub struct Report {
 pub struct LeaderHints {
     /// The voters that do not answer, if the others are no majority.
     pub missing: Vec<u64>,
-    /// The members that answer, but take no entries.
+    /// The members that take no entries: see `AppendRequest.stuck` in raft.proto.
     pub stuck: BTreeSet<u64>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
     pub majority_ahead_ms: Option<i64>,
@@ -56,7 +56,7 @@ pub struct FromLeader {
     pub at: Instant,
     /// The voters that do not answer the leader, if the others are no majority.
     pub missing: Vec<u64>,
-    /// The members that answer the leader, but take no entries.
+    /// As [`LeaderHints::stuck`].
     pub stuck: BTreeSet<u64>,
     /// How far this node's clock is ahead of the clocks of a majority of the voters, if the leader knows them.
     pub ahead_ms: Option<i64>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tonic::Status;
 
 const CALLS_MAX: usize = 2048;
-/// Beyond the limit, one call passes so often. Its answer ends the limit.
+/// Beyond the limit, the node makes one call in each such interval. An answer resets the count.
 const PROBE_EVERY: Duration = Duration::from_millis(50);
 
 /// By node: how many calls have begun since its last answer, and when the last one began.

@@ -1,4 +1,4 @@
-//! When the certificates are valid that this process uses, for the metrics and the health checks.
+//! Records the validity of this process's certificates, for the metrics and the health checks.
 
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
