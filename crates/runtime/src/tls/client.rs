@@ -92,7 +92,7 @@ impl ClientTls {
         self.fault_in(&self.current.lock().expect("no holder panics").0)
     }
 
-    /// Refuses a new certificate of a node that its peers would refuse, while they accept the old one. Only a node
+    /// Refuses a new certificate or CA of a node if its peers would refuse the node, while they accept it now. Only a node
     /// knows which CA its servers trust: its own.
     fn may_replace(&self, old: &Contents, new: &Contents) -> Result<(), BadTlsFile> {
         let (Some(own), Some(accepts)) = (&self.files.own, &self.accepts) else { return Ok(()) };
@@ -101,7 +101,8 @@ impl ClientTls {
             None => accepts(&files::certificates(&own.cert, &contents[1]).ok()?[0]).err(),
         };
         match (why_refused(old), why_refused(new)) {
-            (None, Some(why)) if old[1] != new[1] => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
+            (None, Some(_)) if old[1] == new[1] => Err(files::other_ca(&self.files.ca, own)),
+            (None, Some(why)) => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
             _ => Ok(()),
         }
     }

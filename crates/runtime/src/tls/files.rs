@@ -77,6 +77,12 @@ pub fn roots(path: &Path, content: &[u8]) -> Result<RootCertStore, BadTlsFile> {
     Ok(roots)
 }
 
+/// The error for a changed CA file that has no CA of the certificate `own` any more.
+pub(super) fn other_ca(ca: &Path, own: &TlsFiles) -> BadTlsFile {
+    let why = format!("it lacks the CA of {}; replace this certificate before you remove its CA", own.cert.display());
+    BadTlsFile::Unusable { path: ca.to_owned(), why }
+}
+
 pub(super) fn certificates(path: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'static>>, BadTlsFile> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
     let found = found.map_err(|error| bad_pem(path, "certificate", &error))?;

@@ -54,8 +54,8 @@ pub(super) struct Current {
 
 impl ServerTls {
     /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
-    /// use the new content. If it is broken, or if callers at `host` accept the old certificate and would refuse the
-    /// new one, they use the old content, and an error is logged. `peers_accept` is what other nodes demand.
+    /// use the new content. If it is broken, or if other nodes accept this server at `host` and would refuse it with the
+    /// new content, they use the old content, and an error is logged. `peers_accept` is what other nodes demand.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -68,8 +68,12 @@ impl ServerTls {
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca } = files.clone();
         let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
-        let current = RwLock::new(Arc::new(Current::new(&files, &read, |_| Ok(()))?));
-        let tls = Arc::new(ServerTls { files, name_of, current });
+        let current = Current::new(&files, &read, |_| Ok(()))?;
+        // Clients may trust another CA or use another name, so a node without peers can still be of use.
+        if let Ok(Some(fault)) = current.fault(&files, &host) {
+            tracing::warn!("other nodes refuse this node: the certificate {} {fault}", files.own.cert.display());
+        }
+        let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
         drop(crate::spawn(reload(Arc::downgrade(&tls), watched, host, peers_accept)));
         Ok(tls)
     }
@@ -119,7 +123,12 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String, p
 }
 
 impl Current {
-    /// Refuses a new certificate that would lock out callers who accept the `old` one.
+    /// Why a node with the same files would refuse this server at `host`.
+    fn fault(&self, files: &ServerFiles, host: &str) -> Result<Option<String>, BadTlsFile> {
+        server_fault(&self.chain, self.peer_roots.clone(), &files.peer_ca, host)
+    }
+
+    /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate.
     fn may_replace(
         &self,
         old: &Current,
@@ -127,8 +136,10 @@ impl Current {
         host: &str,
         peers_accept: &Accepts,
     ) -> Result<(), BadTlsFile> {
-        let fault = |of: &Current| server_fault(&of.chain, of.peer_roots.clone(), &files.peer_ca, host);
-        let why = match (fault(old), fault(self)) {
+        let why = match (old.fault(files, host), self.fault(files, host)) {
+            (Ok(None), Ok(Some(_))) if self.chain == old.chain => {
+                return Err(files::other_ca(&files.peer_ca, &files.own));
+            }
             _ if self.chain == old.chain => return Ok(()),
             (Ok(None), Ok(Some(fault))) => format!("the certificate {fault}"),
             (Ok(None), _) => match (peers_accept(&old.chain[0]), peers_accept(&self.chain[0])) {

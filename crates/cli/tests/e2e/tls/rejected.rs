@@ -32,6 +32,11 @@ fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() 
     rejects(&["\"no-peer\" the action peer", "gossip.key"]);
     certs.issue("server", &["--cn", "server"]);
     rejects(&["gossip.key"]);
+    let (ca, other) = (std::fs::read(certs.file("ca.pem")).unwrap(), Certs::init(certs.file("other")));
+    std::fs::copy(other.file("ca.pem"), certs.file("ca.pem")).unwrap();
+    within(SOON, || node.stderr().contains("ca.pem cannot be used: it lacks the CA of").then_some(()));
+    std::fs::write(certs.file("ca.pem"), ca).unwrap();
+    rejects(&["gossip.key"]);
     certs.issue("server", &["--host", "elsewhere.example.org"]);
     rejects(&["server.pem", "gossip.key"]);
 }
