@@ -56,8 +56,7 @@ pub async fn start(
     };
     let advertised = bound.advertised(&config);
     let stopping = Stopping::default();
-    let endpoints =
-        Endpoints::new(&advertised, "it is opening its data directory", stopping.clone(), config.acl.clone());
+    let endpoints = Endpoints::new(&advertised, "it is opening its data directory", config.acl.clone());
     let listeners = bound.serve(&endpoints);
     let services_stop = stopping.clone();
     let started = select! {

@@ -3,7 +3,6 @@
 
 use crate::guard::guard;
 use crate::service::Service;
-use crate::stopping::Stopping;
 use seedlog_api::ApiError;
 use seedlog_auth::Acl;
 use seedlog_raft::RepairCounters;
@@ -39,7 +38,6 @@ impl Stage {
 pub struct Endpoints {
     rpc_addr: String,
     counters: RepairCounters,
-    stopping: Stopping,
     stage: watch::Sender<Stage>,
     services: watch::Sender<Services>,
     acl: Option<Acl>,
@@ -49,13 +47,13 @@ pub struct Endpoints {
 
 impl Endpoints {
     /// `rpc_addr` is the address that the node advertises; `reason` says why it does not serve yet.
-    pub fn new(rpc_addr: &str, reason: &str, stopping: Stopping, acl: Option<Acl>) -> Endpoints {
+    pub fn new(rpc_addr: &str, reason: &str, acl: Option<Acl>) -> Endpoints {
         let (reason, rpc_addr, counters) = (reason.to_owned(), rpc_addr.to_owned(), RepairCounters::default());
         let stage = Stage::Starting { reason, rpc_addr: rpc_addr.clone(), counters: counters.clone() };
         let stage = watch::channel(stage).0;
         let healthy = watch::channel(false).0;
         let services = watch::channel(Services::new()).0;
-        let endpoints = Endpoints { rpc_addr, counters, stopping, stage, services, acl, healthy };
+        let endpoints = Endpoints { rpc_addr, counters, stage, services, acl, healthy };
         endpoints.serve_while_starting(|services| services);
         endpoints
     }
@@ -94,9 +92,9 @@ impl Endpoints {
     pub fn open(self, service: Service, add: impl FnOnce(Services) -> Services) {
         let serves =
             crate::add_log(add(self.guarded()), service.clone()).with_kafka(crate::kafka::server(service.clone()));
-        let Endpoints { stopping, stage, services, healthy, .. } = self;
+        let Endpoints { stage, services, healthy, .. } = self;
         services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
-        crate::spawn_health(service.monitor().clone(), stopping, healthy);
+        crate::spawn_health(service.clone(), healthy);
         #[cfg(feature = "http")]
         drop(seedlog_runtime::spawn(crate::http::sample_activity(service.clone())));
         stage.send(Stage::Serving(service));

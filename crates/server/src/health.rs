@@ -1,23 +1,22 @@
-//! `grpc.health.v1`: a node is serving under the same conditions as `/readyz` answers 200: a majority of the voters is
-//! reachable, the node has applied an entry of the current term, and is not stopping. A node with a full disk is
-//! serving, since clients can still read. A watch that began before the log was open continues afterwards.
-//! An open watch is not told when the certificate becomes unusable.
+//! `grpc.health.v1`: a node is serving exactly when `/readyz` answers 200. A watch that began before the log was open
+//! continues afterwards.
 //!
 //! The simulation does not include this service.
 
 use crate::service::Service;
-use crate::stopping::Stopping;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use seedlog_api::v1::{admin_service_server, group_service_server, log_server};
-use seedlog_raft::Monitor;
 use seedlog_runtime::rpc::Services;
-use seedlog_runtime::tls::{expired_certificates, server_certificate_fault};
-use seedlog_runtime::{select, watch};
+use seedlog_runtime::{clock, select, watch};
+use std::time::Duration;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+/// Some reasons, such as an expired certificate, come from the passing of time and have no event.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Without `service`, the node does not serve yet.
 pub fn add_health(services: Services, service: Option<&Service>, serving: watch::Receiver<bool>) -> Services {
@@ -25,17 +24,17 @@ pub fn add_health(services: Services, service: Option<&Service>, serving: watch:
 }
 
 /// Reports whether the node is ready, until it stops. The last value is false.
-pub async fn run(node: Monitor, stopping: Stopping, serving: watch::Sender<bool>) {
-    let until_stopped = async {
-        while node.ready().await.is_ok() {
-            serving.send(true);
-            node.unready().await;
-            serving.send(false);
+pub async fn run(service: Service, serving: watch::Sender<bool>) {
+    let checking = async {
+        while service.monitor().stop_reason().is_none() {
+            let is_ready = service.unready_reasons().is_empty();
+            serving.send_if_modified(|was_ready| std::mem::replace(was_ready, is_ready) != is_ready);
+            clock::sleep(CHECK_EVERY).await;
         }
     };
     select! {
-        () = stopping.wait() => {}
-        () = until_stopped => {}
+        () = service.stopping().wait() => {}
+        () = checking => {}
     }
     serving.send(false);
 }
@@ -48,9 +47,7 @@ struct Answers {
 
 impl Answers {
     fn serves(&self) -> bool {
-        let takes_clients = server_certificate_fault().is_none() && !expired_certificates().contains(&"server");
-        takes_clients
-            && self.service.as_ref().is_some_and(|service| service.monitor().is_ready() && !service.stopping().is_set())
+        self.service.as_ref().is_some_and(|service| service.unready_reasons().is_empty())
     }
 }
 

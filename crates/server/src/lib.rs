@@ -36,6 +36,8 @@ mod partitioning;
 mod produce;
 mod produce_stream;
 mod program;
+#[cfg(any(feature = "http", not(madsim)))]
+mod readiness;
 #[cfg(not(madsim))]
 mod reflection;
 mod scrub;
@@ -55,7 +57,6 @@ pub use servers::{shown_cluster_id, shown_id};
 pub use service::{Gossip, GossipView, Service};
 pub use stopping::Stopping;
 
-use seedlog_raft::Monitor;
 use seedlog_runtime::rpc::Services;
 use seedlog_runtime::watch;
 
@@ -68,9 +69,9 @@ fn add_standard(services: Services, service: Option<&Service>, healthy: watch::R
 }
 
 /// Reports the node's health to those who watch it, until the node stops.
-fn spawn_health(node: Monitor, stopping: Stopping, healthy: watch::Sender<bool>) {
+fn spawn_health(service: Service, healthy: watch::Sender<bool>) {
     #[cfg(not(madsim))]
-    drop(seedlog_runtime::spawn(health::run(node, stopping, healthy)));
+    drop(seedlog_runtime::spawn(health::run(service, healthy)));
     #[cfg(madsim)]
-    drop((node, stopping, healthy));
+    drop((service, healthy));
 }

@@ -5,7 +5,6 @@ use super::failure::Failure;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_raft::{StopReason, Unready};
-use seedlog_runtime::tls::{expired_certificates, server_certificate_fault};
 use serde_json::json;
 
 /// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
@@ -19,34 +18,12 @@ pub fn live(service: &Service) -> Result<Response, Failure> {
 
 /// Ready means the same as serving in `grpc.health.v1`. The answer lists the reasons if the node is not ready.
 pub fn ready(service: &Service) -> Result<Response, Failure> {
-    let reasons = not_ready(service);
+    let reasons = service.unready_reasons();
     if reasons.is_empty() {
         return Ok(answer::json(&json!({"status": "ready"})));
     }
     let what = service.monitor().why_not_ready().filter(Unready::is_lasting).map(|why| why.to_string());
     Err(Failure::NotReady { reasons, what })
-}
-
-/// The reasons why the node is not ready. Empty if it is ready.
-pub fn not_ready(service: &Service) -> Vec<&'static str> {
-    let stopped = service.monitor().stop_reason();
-    let stops = [
-        ("SHUTTING_DOWN", service.stopping().is_set() || stopped == Some(StopReason::Shutdown)),
-        ("CERTIFICATE_EXPIRED", expired_certificates().contains(&"server")),
-        ("CERTIFICATE_UNUSABLE", server_certificate_fault().is_some()),
-        ("NODE_FAILED", matches!(stopped, Some(StopReason::Failed(_)))),
-    ];
-    let unready = service.monitor().why_not_ready().map(|why| match why {
-        Unready::Removed { .. } => "REMOVED",
-        Unready::NoMajority { .. } => "NO_MAJORITY",
-        Unready::DiskStalled { .. } => "DISK_STALLED",
-        Unready::DiskFull => "DISK_FULL",
-        Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
-        Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
-        Unready::NoLeader => "NO_LEADER",
-        Unready::CatchingUp => "CATCHING_UP",
-    });
-    stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()
 }
 
 /// A starting node is live: a start may take long, for example while the node waits for a cluster to join, and a

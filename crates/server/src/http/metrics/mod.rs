@@ -18,7 +18,6 @@ mod repair;
 mod tests;
 mod topics;
 
-use super::health;
 use crate::endpoints::Stage;
 use crate::service::Service;
 use axum::http::HeaderMap;
@@ -36,7 +35,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     let disk = disk::measure(node).await;
     let mut page = Page::new();
     connections::add(&mut page);
-    page.flag("ready", READY, health::not_ready(service).is_empty());
+    page.flag("ready", READY, service.unready_reasons().is_empty());
     raft::add(&mut page, service);
     raft::add_gossip(&mut page, &service.gossip_view());
     calls::add(&mut page, service);

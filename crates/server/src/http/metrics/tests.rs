@@ -107,7 +107,7 @@ const WITH_A_LOG: [(&str, &str); 55] = [
 const AFTER_A_SCRUB: (&str, &str) = ("seedlog_scrub_ended_timestamp_seconds", "gauge");
 
 fn starting() -> Stage {
-    Endpoints::new("127.0.0.1:8400", "it reads its log", Stopping::default(), None).stage().borrow().clone()
+    Endpoints::new("127.0.0.1:8400", "it reads its log", None).stage().borrow().clone()
 }
 
 /// A node whose log has one record.
