@@ -2,7 +2,8 @@
 
 use crate::node::must;
 use crate::preloaded::Preloaded;
-use seedlog_client::{Client, Start};
+use seedlog_api::ApiError;
+use seedlog_client::{Client, Error, Start};
 use seedlog_runtime::clock;
 use std::process::Command;
 use std::time::Duration;
@@ -34,7 +35,8 @@ async fn a_waiting_stream_gets_its_record_or_an_error_with_each_kind_of_start() 
         must(&["produce", "-t", &topic, "--addr", &leader.rpc], b"c\n");
         for (start, mut tail) in tails {
             let first = tail.next().await.unwrap().map(|record| record.offset);
-            assert!(matches!(first, Ok(0) | Err(_)), "{start:?} began at {first:?}");
+            let is_trimmed = matches!(first, Err(Error::Server(ApiError::OffsetOutOfRange { asked: 0, first: 1, .. })));
+            assert!(is_trimmed || matches!(first, Ok(0)), "{start:?} began at {first:?}");
         }
     }
 }

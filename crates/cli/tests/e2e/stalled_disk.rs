@@ -157,7 +157,7 @@ fn a_follower_is_not_ready_while_the_disks_of_its_leader_and_of_the_other_follow
     must(&["produce", "--addr", &leader.rpc], b"a\n");
     cluster.choose(leader, true);
     assert!(!run(&["produce", "--timeout", "2s", "--addr", &leader.rpc], b"b\n").status.success());
-    within(SOON, || (readyz(followers[1]).0 == 503).then_some(()));
+    within(SOON, || readyz(followers[1]).1.contains("REPLICATION_STUCK").then_some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
