@@ -283,6 +283,17 @@ impl Monitor {
         })
     }
 
+    /// The members that take no entries of this leader: the `stuck` followers and all nodes with a stalled disk. Also the
+    /// silent voters, if the majority is lost only with them.
+    fn taking_no_entries(&self, seen: &RaftMetrics<TypeConfig>, mut stuck: BTreeSet<u64>) -> BTreeSet<u64> {
+        // An idle leader has no entries that would show a stalled disk.
+        let stalled = self.node.peers().contact().reporting(|report| report.disk_stalled);
+        stuck.extend(stalled.into_iter().filter(|id| seen.membership_config.membership().get_node(id).is_some()));
+        stuck.extend(self.node.group.is_disk_stalled.load(Ordering::Relaxed).then_some(seen.id));
+        let with_silent = &stuck | &self.silent_voters(seen);
+        if stuck.is_empty() || is_majority_without(seen, &with_silent) { stuck } else { with_silent }
+    }
+
     /// The entry with the newest committed membership, if `node_id` does not belong to this membership.
     pub(crate) fn membership_without(&self, node_id: u64) -> Option<LogId> {
         let seen = self.node.server_metrics().borrow_watched();
@@ -329,16 +340,7 @@ async fn update(node: &Node, stuck: &mut Stuck) -> bool {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
-        let mut stuck = stuck.update(node.monitor().lagging(&seen));
-        // An idle leader has no entries that would show a stalled disk.
-        let is_member = |node_id: &u64| seen.membership_config.membership().get_node(node_id).is_some();
-        stuck.extend(contact.reporting(|report| report.disk_stalled).into_iter().filter(is_member));
-        stuck.extend(own.is_disk_stalled.load(Ordering::Relaxed).then_some(seen.id));
-        // The majority may be lost only through silent and stuck voters together.
-        let without_entries = &stuck | &node.monitor().silent_voters(&seen);
-        if !stuck.is_empty() && !is_majority_without(&seen, &without_entries) {
-            stuck = without_entries;
-        }
+        let stuck = node.monitor().taking_no_entries(&seen, stuck.update(node.monitor().lagging(&seen)));
         contact.set_hints(match leads {
             true => LeaderHints {
                 missing: node.monitor().missing_voters(&seen),

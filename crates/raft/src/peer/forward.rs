@@ -3,7 +3,8 @@
 
 use super::ack_timeout::InFlight;
 use super::budget::payload_bytes_max;
-use super::network::{Peers, Session, cancellable};
+use super::peers::Peers;
+use super::session::{Session, cancellable};
 use crate::error::{LeaderHint, ProduceError};
 use crate::stop::StopReason;
 use crate::storage::reserved::Reserved;

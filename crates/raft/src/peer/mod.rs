@@ -1,6 +1,6 @@
 //! Calls between nodes, over `raft.v1`.
 //!
-//! - `network.rs`: [`Peers`] calls other nodes, for openraft and for this node. `addresses.rs` knows where they are.
+//! - `peers.rs`: [`Peers`] calls other nodes. `addresses.rs` knows where they are. `network.rs` has openraft's calls.
 //! - `service.rs`: answers the calls of other nodes.
 //! - `append_requests.rs`: ends an append stream that cannot continue.
 //! - `append.rs`: a follower's side of replication. `append_window.rs` limits the memory for it.
@@ -25,13 +25,16 @@ mod entries;
 mod forward;
 mod history;
 mod network;
+mod peers;
 pub mod ping;
 mod serve_forward;
 mod service;
+mod session;
 pub mod stuck;
 mod unanswered;
 
 pub use entries::{EntryQuery, take_entries};
 pub use forward::{Applied, Forwarder};
-pub use network::{Network, Peers, status_reason};
+pub use network::Network;
+pub use peers::{Peers, status_reason};
 pub use service::{PEER_SERVICE, add_entries_service, add_peer_service};
