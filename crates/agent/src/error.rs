@@ -1,6 +1,6 @@
 //! [`StartError`]: why a node did not start.
 
-use crate::config::BadConfig;
+use crate::config::{BadConfig, Config};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -39,6 +39,12 @@ pub enum StartError {
     Gossip(#[from] seedlog_gossip::StartError),
     #[error(transparent)]
     Node(#[from] seedlog_raft::StartError),
+}
+
+impl StartError {
+    pub(crate) fn nothing_to_join(config: &Config) -> StartError {
+        StartError::NothingToJoin { data_dir: config.data_dir.clone() }
+    }
 }
 
 fn hint(error: &io::Error) -> &'static str {

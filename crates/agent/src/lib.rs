@@ -6,6 +6,7 @@
 mod agent;
 mod autopilot;
 mod config;
+mod data_dir;
 mod error;
 mod formation;
 mod gossip_keys;
@@ -20,6 +21,7 @@ mod start;
 
 pub use agent::Agent;
 pub use config::{BadConfig, Config};
+pub use data_dir::check_data_dir;
 pub use error::StartError;
 pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
 pub use new_cluster::NewCluster;

@@ -3,10 +3,11 @@
 
 use crate::autopilot;
 use crate::config::{BATCH_OVERHEAD_BYTES, Config};
+use crate::data_dir::{open_data_dir, open_if_known};
 use crate::error::StartError;
 use crate::formation::{self, Formation};
 use crate::gossip_view::gossip_view;
-use crate::ids::{new_cluster_id, new_node_id};
+use crate::ids::new_cluster_id;
 use crate::listeners::{Bound, Listeners};
 use crate::membership::{
     note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
@@ -106,7 +107,7 @@ async fn start_node(
                 Err(taken) = names::check(gossip.members()) => return Err(taken),
             },
             None if config.bootstrap => None,
-            None => return Err(nothing_to_join(config)),
+            None => return Err(StartError::nothing_to_join(config)),
         };
         begins = joined.is_none();
         let cluster_id = joined.unwrap_or_else(new_cluster_id);
@@ -139,7 +140,7 @@ async fn start_node(
     // The first start was interrupted after it had created the log and before it had begun the cluster.
     if !begins && node.membership().is_pristine() && gossip.is_none() {
         node.shutdown().await;
-        return Err(nothing_to_join(config));
+        return Err(StartError::nothing_to_join(config));
     }
     let data_dir = seedlog_runtime::blocking(move || data_dir.note_log().map(|()| data_dir)).await?;
     let data_dir = Arc::new(Mutex::new(data_dir));
@@ -210,10 +211,6 @@ async fn show_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Optio
     }
 }
 
-fn nothing_to_join(config: &Config) -> StartError {
-    StartError::NothingToJoin { data_dir: config.data_dir.clone() }
-}
-
 /// Starts this node's gossip.
 fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &str) -> Result<Gossip, StartError> {
     let Identity { cluster_id, node_id } = data_dir.identity();
@@ -271,28 +268,6 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
             () = clock::sleep_until(listens_until), if now < listens_until => {}
         }
     }
-}
-
-/// Opens the data directory. `None` if there is none yet, and the node may create it.
-async fn open_if_known(config: &Config, disk: Arc<dyn Disk>) -> Result<Option<DataDir>, StartError> {
-    let (looking, root) = (disk.clone(), config.data_dir.clone());
-    let is_known = seedlog_runtime::blocking(move || match DataDir::is_one(&*looking, &root)? {
-        // Each backup has this file.
-        false if looking.exists(&root.join("manifest")).unwrap_or_default() => Err(StartError::Backup { dir: root }),
-        is_known => Ok(is_known),
-    });
-    if is_known.await? {
-        return open_data_dir(config, disk).await.map(Some);
-    }
-    let told_what_to_do = config.bootstrap || !config.join.is_empty() || !config.bootstrap_expect.is_empty();
-    if told_what_to_do { Ok(None) } else { Err(nothing_to_join(config)) }
-}
-
-async fn open_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<DataDir, StartError> {
-    let root = config.data_dir.clone();
-    // The node has no cluster yet.
-    let fresh = Identity { cluster_id: 0, node_id: new_node_id() };
-    Ok(seedlog_runtime::blocking(move || DataDir::open(&disk, &root, || fresh)).await?)
 }
 
 fn node_config(config: &Config, identity: Identity, rpc_addr: String) -> NodeConfig {

@@ -5,9 +5,9 @@ use super::node::Node;
 use crate::agent::Settings;
 use crate::failure::Failure;
 use clap::ArgMatches;
-use seedlog_agent::{Config, StartError, SyncLatency, finding};
+use seedlog_agent::{Config, StartError, SyncLatency, check_data_dir, finding};
 use seedlog_client::{Certainty, Finding};
-use seedlog_log::DataDir;
+use seedlog_log::OpenError;
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
 use std::io;
@@ -27,9 +27,10 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
         Err(error) => return wrong(error.into()),
     };
     let mut found = unknown_names(&config).await;
+    let opened = check_data_dir(&config, Arc::new(RealDisk::new())).await;
     let (heartbeat, has_peers) = (config.heartbeat, !config.join.is_empty());
     let (checked, dir) = blocking(move || {
-        let (mut checked, dir) = of_files_and_ports(&config);
+        let (mut checked, dir) = of_files_and_ports(&config, opened);
         checked.extend(settings.telemetry().debug_dir.and_then(|dir| unwritable(&RealDisk::new(), &dir.value).1));
         config.data_dir = dir.clone();
         let node = Node::new(&config, Some(&settings.security()));
@@ -71,35 +72,26 @@ async fn unknown_names(config: &Config) -> Vec<Finding> {
 }
 
 /// Returns also the directory in which the data directory is or will be.
-fn of_files_and_ports(config: &Config) -> (Vec<Finding>, PathBuf) {
-    let disk = RealDisk::new();
-    let (dir, unwritable) = unwritable(&disk, &config.data_dir);
-    let is_known = match DataDir::is_one(&disk, &config.data_dir) {
-        Ok(is_known) => is_known,
-        Err(error) => return (vec![unusable(error.to_string())], dir),
+fn of_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<Finding>, PathBuf) {
+    let (dir, unwritable) = unwritable(&RealDisk::new(), &config.data_dir);
+    let of_files = match (unwritable, opened) {
+        (Some(unwritable), _) => Some(unwritable),
+        (None, Ok(())) => None,
+        (None, Err(StartError::DataDir(OpenError::Locked { .. }))) => {
+            eprintln!("seedlog: a node uses this data directory now, so its files and the ports were not checked");
+            return (Vec::new(), dir);
+        }
+        (None, Err(error @ StartError::NothingToJoin { .. })) => {
+            Some(finding("NOTHING_TO_JOIN", Certainty::Certain, error.to_string(), "set one of these settings"))
+        }
+        (None, Err(error)) => Some(unusable(error.to_string())),
     };
-    if let Some(unwritable) = unwritable {
-        return (vec![unwritable], dir);
-    }
-    let mut found = Vec::new();
-    if is_known {
-        if disk.lock(&config.data_dir.join("lock")).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
-            eprintln!("seedlog: a node uses this data directory now, so the ports were not checked");
-            return (found, dir);
-        }
-        if let Err(error) = DataDir::read_identity(&disk, &config.data_dir) {
-            found.push(unusable(error.to_string()));
-        }
-    } else if !config.bootstrap && config.join.is_empty() && config.bootstrap_expect.is_empty() {
-        let what = StartError::NothingToJoin { data_dir: config.data_dir.clone() }.to_string();
-        found.push(finding("NOTHING_TO_JOIN", Certainty::Certain, what, "set one of these settings"));
-    }
-    found.extend(taken_ports(config));
-    (found, dir)
+    (of_files.into_iter().chain(taken_ports(config)).collect(), dir)
 }
 
 fn unusable(why: String) -> Finding {
-    let advice = "give the node a directory that its user can write to, or restore the file";
+    let advice = "give the node a directory that its user can write to; if it is damaged, use an empty directory in \
+                  a cluster, and restore a backup on a single node";
     finding("DIRECTORY_UNUSABLE", Certainty::Certain, why, advice)
 }
 

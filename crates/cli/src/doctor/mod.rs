@@ -31,6 +31,7 @@ run it where a client fails, with the address of this client. For each finding i
 
 With --config-file, or with other flags of `seedlog agent`, the command checks this configuration and this
 machine instead. No node needs to run, and the command changes nothing. Run it as the user of the node.
+It reads no records: `seedlog node verify` does.
 
 Exit code 0: nothing was found. Exit code 1: there are findings, or the command has failed.
 
@@ -58,7 +59,7 @@ pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Exit {
     let (findings, checked) = if flags().any(is_given) {
         let found = configuration::findings(given).await;
         let found = found.into_iter().map(|finding| Located { node: None, finding });
-        (found.collect(), "the configuration and this machine".to_owned())
+        (found.collect(), "the configuration and this machine, not the records (see `seedlog node verify`)".to_owned())
     } else {
         let Report { findings, answers, .. } = cluster::examine(&args.connection, false).await?;
         let asked: Vec<&str> = answers.iter().map(|answer| &*answer.node).collect();

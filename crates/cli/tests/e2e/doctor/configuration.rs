@@ -36,3 +36,22 @@ fn a_configuration_is_checked_without_a_node() {
     assert_eq!(doctor(&refs(&flags)), Found::new());
     assert_eq!(run(&["doctor", "--no-such-flag"], b"").status.code(), Some(2));
 }
+
+#[test]
+fn a_directory_that_a_start_refuses_is_a_finding() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
+    let mut node = Node::agent(&["--bootstrap", "--data-dir", &at("data")], &[]);
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    must(&["backup", "create", &at("backup"), "--addr", &node.rpc], b"");
+    assert_eq!(node.terminate(), Some(0));
+    let is_unusable =
+        |name: &str| doctor(&["--bootstrap", "--data-dir", &at(name)]).contains(&found("", "DIRECTORY_UNUSABLE"));
+    assert!(is_unusable("backup"));
+    for missing in ["data/identity", "data/groups", "data/groups/0/vote"] {
+        assert!(!is_unusable("data"));
+        std::fs::rename(at(missing), at("aside")).unwrap();
+        assert!(is_unusable("data"), "without {missing}");
+        std::fs::rename(at("aside"), at(missing)).unwrap();
+    }
+}
