@@ -74,7 +74,9 @@ fn main() -> ExitCode {
     if let Err(error) = seedlog_runtime::disk::raise_open_files_max() {
         tracing::warn!(%error, "cannot raise the limit of open files; the node accepts fewer connections");
     }
-    run(cli, &given, logs).unwrap_or_else(|failure| {
+    let ended = run(cli, &given, logs);
+    logs::flush();
+    ended.unwrap_or_else(|failure| {
         print_message("ERROR", format_args!("seedlog: {failure}"));
         ExitCode::from(failure.exit_code())
     })

@@ -12,7 +12,7 @@ use clap::ValueEnum;
 use recent::Recent;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
-pub use stderr::print_message;
+pub use stderr::{flush, print_message};
 use tracing::Subscriber;
 use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -54,6 +54,9 @@ impl Logs {
         let recent = Arc::new(Recent::default());
         let lines = lines(is_json, is_terminal, recent.clone());
         tracing_subscriber::registry().with(filter).with(lines).init();
+        if is_service {
+            stderr::write_behind();
+        }
         if is_json {
             stderr::print_in_json();
             std::panic::set_hook(Box::new(|panic| print_message("ERROR", panic)));

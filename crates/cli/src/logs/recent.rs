@@ -46,7 +46,8 @@ impl Write for &Recent {
     /// `line` is a whole line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.push(line);
-        stderr::write(line).map(|()| line.len())
+        stderr::write(line);
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,19 +1,41 @@
-//! Writes lines to stderr without waiting for a reader that has stopped: a node must go on when nobody reads its log.
+//! Writes lines to stderr on a thread of its own. A node must go on when nobody reads its log, or when the log is a file
+//! on a disk that hangs.
 
 use crate::output::counted;
 use seedlog_runtime::clock;
 use serde_json::json;
-use std::io::{self, StderrLock, Write as _};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::collections::VecDeque;
+use std::io::{self, Write as _};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// How long a line waits for the reader. After that, lines are dropped until the reader goes on.
-const READER_PAUSES_MAX: Duration = Duration::from_secs(1);
-/// A pipe with space takes this many bytes at once.
-const PIPE_TAKES: usize = 4096;
+/// How long a caller waits for the next line to be written. After that, no caller waits until stderr takes a line.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Lines are dropped while stderr has stopped and this many bytes wait for it.
+const QUEUED_BYTES_MAX: usize = 64 << 10;
 
-static DROPPED: AtomicU64 = AtomicU64::new(0);
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+/// The caller of [`write`] waits while more bytes are queued.
+static BACKLOG_BYTES: AtomicUsize = AtomicUsize::new(0);
+static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), bytes: 0, dropped: 0, has_stopped: false });
+static QUEUED: Condvar = Condvar::new();
+static WRITTEN: Condvar = Condvar::new();
+static HAS_THREAD: LazyLock<bool> =
+    LazyLock::new(|| std::thread::Builder::new().name("stderr".to_owned()).spawn(write_queued).is_ok());
+
+struct Queue {
+    lines: VecDeque<Vec<u8>>,
+    /// Of `lines`, and of the line that the thread writes now.
+    bytes: usize,
+    dropped: u64,
+    has_stopped: bool,
+}
+
+/// From now on, [`write`] returns before its line is written, so that a service does not wait for the thread.
+pub fn write_behind() {
+    BACKLOG_BYTES.store(QUEUED_BYTES_MAX, Ordering::Relaxed);
+}
 
 /// From now on, [`print_message`] writes JSON.
 pub fn print_in_json() {
@@ -22,8 +44,8 @@ pub fn print_in_json() {
 
 /// Tells the user something that no filter may hide. It is text, or an object with the fields of a log line.
 pub fn print_message(level: &str, what: impl std::fmt::Display) {
-    // If stderr is closed, there is nobody to tell.
-    let _ = write(line(level, what).as_bytes());
+    write(line(level, what).as_bytes());
+    flush();
 }
 
 fn line(level: &str, what: impl std::fmt::Display) -> String {
@@ -34,34 +56,73 @@ fn line(level: &str, what: impl std::fmt::Display) -> String {
     format!("{}\n", json!({ "timestamp": now, "level": level, "message": what.to_string(), "target": "seedlog" }))
 }
 
-/// Writes whole lines, or drops them.
-pub fn write(lines: &[u8]) -> io::Result<()> {
-    let mut stderr = io::stderr().lock();
-    let dropped = DROPPED.load(Ordering::Relaxed);
-    let patience = if dropped == 0 { READER_PAUSES_MAX } else { Duration::ZERO };
-    if !takes_more(patience) {
-        DROPPED.fetch_add(1, Ordering::Relaxed);
-        return Ok(());
+/// Writes a whole line, or drops it.
+pub fn write(line: &[u8]) {
+    if !*HAS_THREAD {
+        return write_now(line);
     }
-    if dropped > 0 {
-        DROPPED.store(0, Ordering::Relaxed);
-        let missing = format!("nobody read this log for a while, so it lacks {}", counted(dropped, "line"));
-        write_parts(&mut stderr, line("WARN", missing).as_bytes())?;
+    let mut queue = queue();
+    if queue.has_stopped && queue.bytes >= QUEUED_BYTES_MAX {
+        queue.dropped += 1;
+        return;
     }
-    write_parts(&mut stderr, lines)
+    queue.push(line.to_vec());
+    QUEUED.notify_one();
+    wait(queue, BACKLOG_BYTES.load(Ordering::Relaxed));
 }
 
-/// The end of a long line is dropped if the reader stops in the middle.
-fn write_parts(stderr: &mut StderrLock<'_>, bytes: &[u8]) -> io::Result<()> {
-    let mut parts = bytes.chunks(PIPE_TAKES).take_while(|_| takes_more(READER_PAUSES_MAX));
-    parts.try_for_each(|part| stderr.write_all(part))
+/// Waits until all lines are written, or until stderr has stopped.
+pub fn flush() {
+    wait(queue(), 0);
 }
 
-/// Whether a write to stderr would return at once. Waits for `patience` until it would.
-fn takes_more(patience: Duration) -> bool {
-    let mut stderr = libc::pollfd { fd: libc::STDERR_FILENO, events: libc::POLLOUT, revents: 0 };
-    // SAFETY: the pointer is to one valid structure, as the second argument says.
-    let ready = unsafe { libc::poll(&mut stderr, 1, patience.as_millis() as libc::c_int) };
-    // If there is an error, the write returns it.
-    ready != 0
+fn queue() -> MutexGuard<'static, Queue> {
+    // The hook for panics logs, too.
+    QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Queue {
+    fn push(&mut self, line: Vec<u8>) {
+        self.bytes += line.len();
+        self.lines.push_back(line);
+    }
+}
+
+fn wait(mut queue: MutexGuard<'_, Queue>, bytes_max: usize) {
+    while queue.bytes > bytes_max && !queue.has_stopped {
+        let waited;
+        (queue, waited) = WRITTEN.wait_timeout(queue, PAUSE_MAX).unwrap_or_else(PoisonError::into_inner);
+        queue.has_stopped |= waited.timed_out() && queue.bytes > 0;
+    }
+}
+
+fn write_queued() {
+    loop {
+        let waited = QUEUED.wait_while(queue(), |queue| queue.lines.is_empty());
+        let next = waited.unwrap_or_else(PoisonError::into_inner).lines.pop_front().unwrap_or_default();
+        write_now(&next);
+        let mut queue = queue();
+        (queue.bytes, queue.has_stopped) = (queue.bytes - next.len(), false);
+        if let dropped @ 1.. = std::mem::take(&mut queue.dropped) {
+            let missing = format!("nobody read this log for a while, so it lacks {}", counted(dropped, "line"));
+            queue.push(line("WARN", missing).into_bytes());
+        }
+        WRITTEN.notify_all();
+    }
+}
+
+fn write_now(mut bytes: &[u8]) {
+    while !bytes.is_empty() {
+        match io::stderr().write(bytes) {
+            Ok(written @ 1..) => bytes = &bytes[written..],
+            // Another process may have made the pipe non-blocking.
+            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {
+                let mut stderr = libc::pollfd { fd: libc::STDERR_FILENO, events: libc::POLLOUT, revents: 0 };
+                // SAFETY: the pointer is to one valid structure, as the second argument says.
+                unsafe { libc::poll(&mut stderr, 1, -1) };
+            }
+            // If stderr is closed, there is nobody to tell.
+            Ok(0) | Err(_) => return,
+        }
+    }
 }

@@ -119,10 +119,18 @@ fn an_idle_leader_whose_file_system_hangs_transfers_the_leadership_and_can_be_st
     assert!(stalled.stderr().contains("did not stop within"));
 }
 
+/// No write of the chosen process to stderr ends, as if stderr were a file on the stalled disk.
+const HANGING_STDERR: &str = r#"
+ssize_t write(int file, const void *bytes, size_t count) {
+    if (file == 2) wait_for_the_disk();
+    return syscall(SYS_write, file, bytes, count);
+}
+"#;
+
 #[test]
-fn an_idle_leader_whose_syncs_hang_transfers_the_leadership() {
+fn an_idle_leader_whose_syncs_and_log_lines_hang_transfers_the_leadership() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
+    let cluster = Preloaded::start(dir.path(), &[STALLED_DISK, HANGING_STDERR].concat(), &[]);
     let stalled = cluster.leader(&cluster.nodes[0]).unwrap();
     let other = cluster.nodes.iter().find(|node| node.rpc != stalled.rpc).unwrap();
     cluster.choose(stalled, true);

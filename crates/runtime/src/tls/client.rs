@@ -23,6 +23,9 @@ use tonic::codegen::http::Uri;
 /// How long a new connection waits for the server's verdict on the client's certificate.
 const VERDICT_MAX: Duration = Duration::from_millis(500);
 
+/// How long a new connection waits for the files, whose disk may hang.
+const READ_MAX: Duration = Duration::from_millis(250);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFiles {
     /// The CA of the servers.
@@ -40,6 +43,8 @@ pub struct ClientTls {
     files: ClientFiles,
     accepts: Option<Accepts>,
     current: Mutex<(Contents, Arc<ClientConfig>)>,
+    /// One thread at a time reads the files.
+    reading: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl ClientTls {
@@ -48,7 +53,7 @@ impl ClientTls {
     pub fn load(files: ClientFiles) -> Result<ClientTls, BadTlsFile> {
         let contents = files.read()?;
         let config = files.config(&contents)?;
-        Ok(ClientTls { files, accepts: None, current: Mutex::new((contents, config)) })
+        Ok(ClientTls { files, accepts: None, current: Mutex::new((contents, config)), reading: Arc::default() })
     }
 
     /// Only connects to servers that `accepts` accepts.
@@ -65,7 +70,20 @@ impl ClientTls {
         accepted.map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
     }
 
-    fn current(&self) -> Arc<ClientConfig> {
+    async fn current(self: &Arc<Self>) -> Arc<ClientConfig> {
+        let reloaded = async {
+            let (tls, turn) = (self.clone(), self.reading.clone().lock_owned().await);
+            crate::blocking(move || {
+                tls.reload();
+                drop(turn);
+            })
+            .await;
+        };
+        _ = clock::timeout(READ_MAX, reloaded).await;
+        self.current.lock().expect("no holder panics").1.clone()
+    }
+
+    fn reload(&self) {
         let contents = self.files.read();
         let mut current = self.current.lock().expect("no holder panics");
         let changed = contents.and_then(|contents| match contents == current.0 {
@@ -83,7 +101,6 @@ impl ClientTls {
                 tracing::warn!("new connections use the certificates from before: {error}");
             }
         }
-        current.1.clone()
     }
 
     /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not say
@@ -155,12 +172,12 @@ impl ClientFiles {
 }
 
 /// `named` is the host for which the server must have a certificate. `uri` may be an address of this host.
-pub async fn connect(tls: &ClientTls, uri: &Uri, named: &Uri) -> io::Result<Explained> {
+pub async fn connect(tls: &Arc<ClientTls>, uri: &Uri, named: &Uri) -> io::Result<Explained> {
     let host = &named.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
     let socket = crate::dial::dial(uri).await?;
     let explained = |error: io::Error| io::Error::new(error.kind(), to_client(&error, host, || tls.own_fault()));
-    let stream = TlsConnector::from(tls.current()).connect(name, socket).await.map_err(explained)?;
+    let stream = TlsConnector::from(tls.current().await).connect(name, socket).await.map_err(explained)?;
     tls.check(&stream)?;
     let mut connection = Explained { stream, host: host.clone(), first: None };
     // A server that takes longer is asked all the same.
