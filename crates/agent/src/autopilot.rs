@@ -18,8 +18,6 @@ use std::time::Duration;
 
 /// The most voters. More of them make a majority slower, but hardly safer.
 const VOTERS_MAX: usize = 7;
-/// After this time, a node that gossip has not reported alive is taken for dead.
-const NEWS_MAX: Duration = Duration::from_secs(5);
 /// The pause before a failed change is tried again.
 const AGAIN: Duration = Duration::from_millis(500);
 /// The failure of a change is logged once, when it has come this often. A node that joins may not serve yet.
@@ -228,8 +226,9 @@ fn decide(
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
         let is_new_enough = node.level >= status.level.0;
-        // So does a node with the name of a live member.
-        let is_taken = status.members.iter().any(|m| m.name == node.name && is_alive(status, seen, m.node_id));
+        // So does a node with the name of a running member, as soon as its gossip hears that member.
+        let runs = |node_id| is_alive(status, seen, node_id) || silence(node_id).is_none();
+        let is_taken = status.members.iter().any(|m| m.name == node.name && runs(m.node_id));
         if is_ours && node.joining && !is_member && is_new_enough && !is_taken {
             additions.push(Change::AddLearner(node.clone()));
         }
@@ -271,8 +270,8 @@ fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> 
     None
 }
 
-/// A member that has left, or that has been dead for long enough. A voter is removed only if a majority of the remaining
-/// voters is alive.
+/// A member that has left, that has been dead for long enough, or a learner with the name of a running voter. A voter is
+/// removed only if a majority of the remaining voters is alive.
 fn member_to_remove(
     status: &Status,
     seen: &Members,
@@ -287,6 +286,13 @@ fn member_to_remove(
     };
     for member in status.members.iter().filter(|member| member.node_id != status.node_id) {
         let node_id = member.node_id;
+        // The voter was away when the learner joined. The learner must not replace it at its next restart.
+        let namesake = |m: &&seedlog_raft::Member| m.voter && m.node_id != node_id && m.name == member.name;
+        let is_heard = |m: &seedlog_raft::Member| m.matched_index.is_some() && silence(m.node_id).is_none();
+        let runs = |m: &seedlog_raft::Member| m.node_id == status.node_id || (is_alive(m.node_id) && is_heard(m));
+        if !member.voter && status.members.iter().filter(namesake).any(runs) {
+            return Some(Change::Remove { node_id, why: "a running voter has its name" });
+        }
         let Some((since, left)) = gone(seen, node_id) else { continue };
         if member.voter && !can_do_without(node_id) {
             continue;
@@ -295,12 +301,6 @@ fn member_to_remove(
             return Some(Change::Remove { node_id, why: "it has left" });
         }
         let Some(dead_for) = silence(node_id).map(|silence| silence.min(now - since)) else { continue };
-        // A learner that lost its disk has come back under a new id.
-        let namesake = |m: &&seedlog_raft::Member| m.voter && m.node_id != node_id && m.name == member.name;
-        let is_replaced = status.members.iter().filter(namesake).any(|m| is_alive(m.node_id));
-        if is_replaced && !member.voter && dead_for >= NEWS_MAX {
-            return Some(Change::Remove { node_id, why: "it is dead, and a voter has its name" });
-        }
         if dead_for >= grace {
             return Some(Change::Remove { node_id, why: "it has been dead for the whole grace period" });
         }
@@ -444,15 +444,20 @@ mod tests {
         let now = clock::now();
         let (alive, dead) = (State::Alive, State::Dead { since: now });
         // Node 13 has the name of node 3.
-        let decided = |more: &[(u64, bool)], third| {
+        let decided = |more: &[(u64, bool)], third, silence: Option<Duration>| {
             let (status, seen) =
                 world(&[&[(1, true), (2, true)], more].concat(), &[(2, alive), (3, third), (13, alive)], now);
-            decide(&status, &seen, now + NEWS_MAX, HOUR)
+            super::decide(&status, &seen, &|node_id| silence.filter(|_| node_id == 3), &Failures::new(), now, HOUR)
         };
-        assert_eq!(decided(&[(3, true)], alive), None);
-        assert_eq!(decided(&[(3, true), (13, false)], alive), None);
-        assert_eq!(decided(&[(3, true), (13, true)], dead), None);
-        assert!(matches!(decided(&[(3, false), (13, true)], dead), Some(Change::Remove { node_id: 3, .. })));
+        let (heard, silent) = (None, Some(HOUR / 2));
+        assert_eq!(decided(&[(3, true)], alive, silent), None);
+        assert_eq!(decided(&[(3, true)], dead, heard), None);
+        assert_eq!(decided(&[(3, true)], dead, silent), Some(Change::AddLearner(member(13))));
+        assert_eq!(decided(&[(3, true), (13, false)], alive, silent), None);
+        assert_eq!(decided(&[(3, true), (13, true)], dead, silent), None);
+        let removed = |node_id| Some(Change::Remove { node_id, why: "a running voter has its name" });
+        assert_eq!(decided(&[(3, true), (13, false)], alive, heard), removed(13));
+        assert_eq!(decided(&[(3, false), (13, true)], dead, silent), removed(3));
 
         let (status, mut seen) = world(&[(1, true), (2, true)], &[(2, alive)], now);
         seen.me.name = "node-2".into();

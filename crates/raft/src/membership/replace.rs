@@ -33,6 +33,8 @@ impl Membership {
     }
 
     pub(crate) async fn replace_here(&self, old: u64, new: u64, non_member: Option<Peer>) -> Result<(), ChangeError> {
+        // Without the lock, the autopilot would promote the learner, or remove it if it has the name of `old`.
+        let lock = self.lock_changes().await?;
         let status = self.leading_status()?;
         let votes = |node_id| status.members.iter().find(|member| member.node_id == node_id).map(|member| member.voter);
         match votes(old) {
@@ -43,15 +45,10 @@ impl Membership {
         match (votes(new), non_member) {
             (Some(true), _) => return Err(ChangeError::AlreadyVoter { node_id: new }),
             (Some(false), _) => {}
-            (None, Some(peer)) => {
-                let lock = self.lock_changes().await?;
-                self.add_learner_locked(&lock, new, peer).await?;
-            }
+            (None, Some(peer)) => self.add_learner_locked(&lock, new, peer).await?,
             (None, None) => return Err(ChangeError::NoMember { node_id: new }),
         }
         self.caught_up(new).await?;
-        let lock = self.lock_changes().await?;
-        // The autopilot may have made `new` a voter in the meantime.
         let mut voters = voters(&self.leading_status()?);
         voters.remove(&old);
         voters.insert(new);
