@@ -73,7 +73,8 @@ fn target(given: &str) -> Result<Target, Failure> {
         return Target::bucket(given).map_err(Failure::usage);
     }
     // As scp and rsync do, the command takes a colon before the first slash for the end of a host or a scheme.
-    if given == "-" || given.split('/').next().is_some_and(|first| first.contains(':')) {
+    // Only a shell expands `~`, and a service or a quoted argument has none.
+    if given == "-" || given.split('/').next().is_some_and(|first| first.contains(':') || first == "~") {
         return Err(Failure::usage(format!(
             "{given:?} is neither a local directory nor s3://BUCKET/FOLDER; for a directory of this name, write ./{given}"
         )));
