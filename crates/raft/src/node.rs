@@ -68,6 +68,8 @@ pub(crate) struct Group {
     pub pristine: bool,
     /// Wakes the callers of [`Monitor::out_of_service`].
     pub is_out_of_service: watch::Sender<bool>,
+    /// This node has been without a leader for longer than an election takes.
+    pub is_leader_silent: AtomicBool,
     /// Whether the disk was stalled at the last two checks. The node reports this to its leader or its followers.
     pub is_disk_stalled: AtomicBool,
     /// What this node knows of its own membership. `ready.rs` updates both.

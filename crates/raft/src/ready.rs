@@ -48,6 +48,9 @@ pub enum Unready {
     /// The names of the members that take no entries. They include this node, or the other voters are no majority.
     #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
     ReplicationStuck { stuck: Vec<String> },
+    /// The node has reached a majority and heard no leader for longer than an election takes.
+    #[error("no leader has called this node for {longest:?}, although a majority of the voters answers it")]
+    LeaderSilent { longest: Duration },
     #[error("no leader")]
     NoLeader,
     /// The node has not applied all entries that were committed before this term, or it follows the leader so late that
@@ -179,6 +182,9 @@ impl Monitor {
         let (contact, longest) = (self.node.peers().contact(), self.node.config().leader_wait_max);
         let is_behind = |index| !leads && contact.is_behind(Some(index), longest);
         match (leads || leader.is_some(), applied) {
+            (false, _) if self.node.group.is_leader_silent.load(Ordering::Relaxed) => {
+                Some(Unready::LeaderSilent { longest: self.node.config().election_max() })
+            }
             (false, _) => Some(Unready::NoLeader),
             (true, Some(last)) if last.term == seen.current_term && !is_behind(last.index) => None,
             (true, _) => Some(Unready::CatchingUp),
@@ -312,11 +318,15 @@ fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) 
 /// Keeps up to date what [`Monitor::why_not_ready`] needs. Runs until the node stops.
 pub async fn run(node: Node) {
     let following = async {
-        let mut stuck = Stuck::default();
+        let (mut stuck, mut leaderless_since) = (Stuck::default(), None);
         loop {
             let has_asked = update(&node, &mut stuck).await;
-            let is_out = node.monitor().why_not_ready().is_some_and(|why| why.is_lasting())
-                && !node.known_addresses().is_empty();
+            let why = node.monitor().why_not_ready();
+            let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
+            leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
+            let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
+            node.group.is_leader_silent.store(is_silent, Ordering::Relaxed);
+            let is_out = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
             node.group.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
             // With the time that the answers take, this is less than `silence_max`.
             clock::sleep(if has_asked { node.config().patience() / 2 } else { node.config().heartbeat }).await;

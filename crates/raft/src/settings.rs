@@ -94,6 +94,11 @@ impl NodeConfig {
         2 * self.patience()
     }
 
+    /// After this time, a majority that hears each other has a leader, also if some elections had no winner.
+    pub(crate) fn election_max(&self) -> Duration {
+        5 * self.patience()
+    }
+
     /// How long a disk operation of the writer may take. After that, the disk counts as stalled.
     pub(crate) fn disk_operation_max(&self) -> Duration {
         self.silence_max().max(DISK_OPERATION_LEAST)

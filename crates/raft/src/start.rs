@@ -158,6 +158,7 @@ impl Node {
                 level_proposed: AtomicU32::new(0),
                 pristine,
                 is_out_of_service: watch::channel(false).0,
+                is_leader_silent: AtomicBool::new(false),
                 is_disk_stalled: AtomicBool::new(false),
                 was_member,
                 is_removed: AtomicBool::new(false),

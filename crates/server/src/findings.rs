@@ -56,6 +56,9 @@ fn unready(why: &Unready) -> Finding {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
         Unready::LeaderUnreachable => (Certainty::Certain, "check that this node reaches the leader's gRPC port"),
+        Unready::LeaderSilent { .. } => {
+            (Certainty::Certain, "check that the other nodes reach this node's gRPC port, and that one of them leads")
+        }
         Unready::ReplicationStuck { .. } => {
             (Certainty::Certain, "check the disks of these nodes, and that large packets pass between the nodes (MTU)")
         }

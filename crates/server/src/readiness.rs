@@ -21,7 +21,7 @@ impl Service {
             Unready::DiskFull => "DISK_FULL",
             Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
             Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
-            Unready::NoLeader => "NO_LEADER",
+            Unready::LeaderSilent { .. } | Unready::NoLeader => "NO_LEADER",
             Unready::CatchingUp => "CATCHING_UP",
         });
         stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()

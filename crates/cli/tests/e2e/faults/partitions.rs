@@ -73,6 +73,21 @@ fn a_follower_that_cannot_call_its_leader_is_not_ready() {
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_follower_that_no_node_can_call_is_not_ready_and_ends_its_tails() {
+    let cut = |cluster: &Cluster, follower, _| {
+        cluster.others(follower).iter().for_each(|other| cluster.block_calls(*other, follower));
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let client = seedlog_client::Client::connect(&cluster.address(follower)).unwrap();
+            let mut tail = client.consume_stream(seedlog_client::Start::Offset(1 << 20)).await.unwrap();
+            let ended = seedlog_runtime::clock::timeout(crate::node::SOON, tail.next()).await.unwrap();
+            assert!(ended.unwrap().unwrap_err().is_passing());
+        });
+    };
+    a_follower_is_not_ready(cut, "no leader has called this node");
+}
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
 fn a_leader_that_no_follower_can_call_hands_over() {
     in_a_network(|| {
         let cluster = Cluster::form();
