@@ -4,7 +4,7 @@ use crate::connect::{self, Connection, Found};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
-use seedlog_client::{GetServersResponse, Role, Server};
+use seedlog_client::{GetServersResponse, Liveness, Role, Server};
 use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
@@ -83,10 +83,18 @@ pub async fn raise_level(connection: Connection, format: Output) -> Exit {
 
 pub async fn remove(args: Remove, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
-    let servers = members.servers;
+    let servers = removable(members);
     let id = resolve(&args.node, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::call(&addr, error))?;
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
+}
+
+/// The members, and the running non-members that have the name of one: the operator may mean either of the two.
+fn removable(GetServersResponse { mut servers, mut non_members }: GetServersResponse) -> Vec<Server> {
+    let runs = |node: &Server| node.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive);
+    non_members.retain(|node| runs(node) && servers.iter().any(|member| member.name == node.name));
+    servers.append(&mut non_members);
+    servers
 }
 
 pub async fn replace(args: Replace, format: Output) -> Exit {
@@ -182,6 +190,17 @@ mod tests {
         assert_eq!((meant("a", &voter), meant("a", &again)), (voter.id.clone(), again.id.clone()));
         // The leader refuses a node that the command cannot apply to.
         assert_eq!(meant("00000000000000bb", &voter), again.id);
+    }
+
+    #[test]
+    fn a_name_that_a_running_non_member_has_too_removes_no_member() {
+        let removed = |liveness: Liveness| {
+            let member = Server { id: "aa".into(), name: "a".into(), ..Server::default() };
+            let mut other = Server { id: "bb".into(), ..member.clone() };
+            other.gossip.get_or_insert_default().set_liveness(liveness);
+            resolve("a", &removable(GetServersResponse { servers: vec![member], non_members: vec![other] })).ok()
+        };
+        assert_eq!([Liveness::Alive, Liveness::Dead].map(removed), [None, Some("aa".to_owned())]);
     }
 
     #[test]
