@@ -1,12 +1,23 @@
 //! The append time of new entries. It follows the clocks of a majority of the voters, so that one wrong clock does not
 //! change the log's time. The answers of the other voters carry the time of their clocks.
 
+use crate::late_clock::TOLERATED_MS;
+use crate::monitor::Monitor;
 use crate::node::Node;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::clock;
 
 /// An append time is at most this much ahead of the time that the clocks of a majority have reached.
 const AHEAD_MS_MAX: u64 = 60_000;
+
+impl Monitor {
+    /// By how many milliseconds this node's clock is behind the log's last append time. `None` up to two minutes: an
+    /// append time may be a minute ahead of a majority, whose clocks may differ from this one.
+    pub fn clock_behind_log_ms(&self) -> Option<u64> {
+        let behind_ms = self.node.progress().now().time_ms.saturating_sub(clock::wall_ms());
+        (behind_ms > AHEAD_MS_MAX + TOLERATED_MS).then_some(behind_ms)
+    }
+}
 
 impl Node {
     /// The append time of an entry that this node proposes now, in milliseconds since 1970.

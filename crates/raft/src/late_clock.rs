@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A smaller difference between two clocks is normal.
-const TOLERATED_MS: u64 = 60_000;
+pub const TOLERATED_MS: u64 = 60_000;
 
 #[derive(Default)]
 pub struct LateClock {

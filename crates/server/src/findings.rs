@@ -36,6 +36,11 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     let lost = node.silently_lost_entries();
     let what = format!("the disk has lost {lost} synced entries without an error");
     add(lost > 0, "DISK_LOSES_DATA", Certainty::Certain, what, "replace this disk");
+    if let Some(seconds) = node.clock_behind_log_ms().map(|ms| ms / 1000) {
+        let what = format!("the clock is {seconds} s behind the log's last append time, so reads by time are inexact");
+        let advice = "set the clock if it is wrong; otherwise append times stand still until the clock reaches them";
+        add(true, "CLOCK_BEHIND_LOG", Certainty::Likely, what, advice);
+    }
     found
 }
 

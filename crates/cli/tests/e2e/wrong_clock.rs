@@ -1,8 +1,8 @@
 //! The wall clock of a leader is wrong for a moment. The age of records is counted, so no record is deleted.
 
 use crate::cluster::within;
-use crate::node::{SOON, must, text};
-use crate::preloaded::{Preloaded, partition_of};
+use crate::node::{Node, SOON, must, text};
+use crate::preloaded::{Preloaded, compile, partition_of};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The wall clock of the chosen process is 30 days ahead.
@@ -44,4 +44,19 @@ fn a_leader_whose_clock_is_a_month_ahead_for_a_moment_deletes_nothing_and_retent
 
     must(&["topic", "set", "default", "--max-age", "1s", "--yes", "--addr", &nodes[0].rpc], b"");
     within(SOON, || (partition_of(leader)["first_offset"] != 0).then_some(()));
+}
+
+#[test]
+fn the_doctor_finds_a_log_whose_time_is_ahead_of_the_clock_of_its_only_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let (library, data) = (compile(dir.path(), CLOCK_AHEAD), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &environment);
+    let is_found = || node.curl("GET", "/v1/doctor", "").body.contains("CLOCK_BEHIND_LOG");
+    let chosen = dir.path().join(node.pid().to_string());
+    std::fs::write(&chosen, "").unwrap();
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    assert!(!is_found());
+    std::fs::remove_file(chosen).unwrap();
+    assert!(is_found());
 }
