@@ -7,7 +7,9 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use crate::until::Until;
 use rand::Rng as _;
-use seedlog_log::{Checkpoint, Config, Entry, PartitionId, TopicInfo, WriteError, Writer};
+use seedlog_log::{
+    Checkpoint, Command, Config, Entry, EntryId, Kind, PartitionId, TopicChange, TopicInfo, WriteError, Writer,
+};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
@@ -102,6 +104,20 @@ impl Plan<'_> {
     /// See [`Restored::lacking`].
     pub fn lacking(&self) -> &[Offsets] {
         &self.restored.lacking
+    }
+
+    /// Ends the log with commands that remove the limits of size and age from all topics.
+    pub fn remove_retention(&mut self) {
+        for topic in self.restored.topics.iter().filter(|topic| !topic.settings.retention.keeps_all()) {
+            let change = TopicChange { bytes_max: Some(0), age_ms_max: Some(0), ..TopicChange::default() };
+            let end = &mut self.last.after;
+            let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
+            let payload = Command::SetTopic { topic: topic.id, change }.encode().into();
+            let entry = Entry { id, kind: Kind::Command, time_ms: end.state.time_ms, payload };
+            end.apply(&entry).expect("an encoded command decodes");
+            self.last.entries.push(entry);
+        }
+        self.restored.topics = self.last.after.state.topics.infos();
     }
 
     /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use the

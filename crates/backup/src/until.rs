@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_log::{Command, Outcome, PartitionId, TopicInfo, Topics};
+use seedlog_log::{Command, Entry, Kind, Outcome, PartitionId, TopicInfo, Topics};
 use std::fmt;
 use std::sync::Arc;
 
@@ -74,6 +74,13 @@ impl Until {
         }
         let mut chunk = chunks[at].read(target).await?;
         chunk.end_before(|fold| fold.state.time_ms >= time_ms);
+        // Time counts have no append time. The last ones may be from after the moment, and would make its records older.
+        let is_count = |entry: &&Entry| {
+            entry.kind == Kind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
+        };
+        if let Some(first) = chunk.entries.iter().rev().take_while(is_count).last().map(|entry| entry.id) {
+            chunk.end_before(|fold| fold.last == Some(first));
+        }
         Ok((at, chunk))
     }
 

@@ -59,6 +59,10 @@ pub struct Restore {
     #[arg(long)]
     pub partial: bool,
 
+    /// Remove the limits of size and age from all topics, so that the new cluster deletes no restored record
+    #[arg(long)]
+    pub without_retention: bool,
+
     /// The name that the node will have, as for `seedlog agent` [default: the name of this machine]
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
@@ -74,8 +78,12 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     });
     let topic = args.topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned());
     let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
-    let plan =
-        plan(&mut target, offset.or(time).or(args.until_deletion.map(Until::Deletion))).await.map_err(Failure::new)?;
+    let until = offset.or(time).or(args.until_deletion.map(Until::Deletion));
+    let goes_back = until.is_some();
+    let mut plan = plan(&mut target, until).await.map_err(Failure::new)?;
+    if args.without_retention {
+        plan.remove_retention();
+    }
     if !(plan.lacking().is_empty() || args.partial) {
         let what = "nothing was restored: the cluster deleted a part of its log before a backup had it. Choose another \
                     moment, or use --partial for a log without these records (`seedlog backup verify` shows whether \
@@ -102,6 +110,11 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
         let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
+    }
+    let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
+    if goes_back && limited > 0 {
+        let what = "the new cluster applies it at once, and may delete restored records; see --without-retention";
+        print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
     }
     let as_json = json!({
         "data_dir": dir.display().to_string(),

@@ -294,6 +294,30 @@ fn a_restore_ends_before_an_offset_or_a_time() {
 }
 
 #[test]
+fn a_restore_until_a_time_warns_of_retention_or_removes_it() {
+    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+    let target = scratch.path("backup");
+    must(&["topic", "set", "default", "--max-age", "3s", "--addr", &node.rpc], b"");
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    let moment = jiff::Timestamp::now() + Duration::from_millis(1);
+    backup(&target, &node.rpc);
+    within(SOON, || (offsets(&node.rpc) == (1, 1)).then_some(()));
+    backup(&target, &node.rpc);
+
+    let restore = |name: &str, flags: &[&str]| {
+        let args = ["backup", "restore", &target, &scratch.path(name), "--until-time", &moment.to_string()];
+        let Output { status, stderr, .. } = run(&[&args, flags].concat(), b"");
+        assert!(status.success(), "{}", text(&stderr));
+        text(&stderr)
+    };
+    assert!(restore("limited", &[]).contains("retention is set for 1 topic"));
+    assert_eq!(restore("unlimited", &["--without-retention"]), "");
+    let [unlimited, limited] = ["unlimited", "limited"].map(|name| start(&scratch.path(name)));
+    within(SOON, || (offsets(&limited.rpc) == (1, 1)).then_some(()));
+    assert_eq!(offsets(&unlimited.rpc), (0, 1));
+}
+
+#[test]
 fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     let (node, other, scratch) = (Node::start_with(&[]), Node::start_with(&[]), Scratch::new());
     let target = scratch.path("backup");
