@@ -99,7 +99,7 @@ impl Security {
         let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
         let acl = Acl::open(disk.clone(), Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
         config.tls = Some(ServerTls::open(disk, server, config.rpc_host(), subject_of, only_nodes(acl.clone())).await?);
-        config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())));
+        config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())).followed());
         config.acl = Some(acl);
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
             tracing::error!("the server certificate {fault}, so no client can connect");

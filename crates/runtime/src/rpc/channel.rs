@@ -30,8 +30,8 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    pub fn with_tls(tls: ClientTls) -> Dialer {
-        Dialer { tls: Some(Arc::new(tls)), name: None }
+    pub fn with_tls(tls: impl Into<Arc<ClientTls>>) -> Dialer {
+        Dialer { tls: Some(tls.into()), name: None }
     }
 
     /// For the addresses to which `name` (`host:port`) resolves: TLS expects a certificate for this host, and each call

@@ -26,6 +26,9 @@ const VERDICT_MAX: Duration = Duration::from_millis(500);
 /// How long a new connection waits for the files, whose disk may hang.
 const READ_MAX: Duration = Duration::from_millis(250);
 
+/// How often [`ClientTls::followed`] reads the files.
+const FOLLOW_EVERY: Duration = Duration::from_secs(2);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFiles {
     /// The CA of the servers.
@@ -43,8 +46,8 @@ pub struct ClientTls {
     files: ClientFiles,
     accepts: Option<Accepts>,
     current: Mutex<(Contents, Arc<ClientConfig>)>,
-    /// One thread at a time reads the files.
-    reading: Arc<tokio::sync::Mutex<()>>,
+    /// One thread at a time reads the files. The value says why the last read was rejected.
+    reading: Arc<tokio::sync::Mutex<Option<String>>>,
 }
 
 impl ClientTls {
@@ -62,6 +65,21 @@ impl ClientTls {
         ClientTls { accepts: Some(accepts), ..self }
     }
 
+    /// Also reads the files between connections, until the result is dropped. The connections of a node may last longer
+    /// than its certificate, and its metrics must show the renewal.
+    pub fn followed(self) -> Arc<ClientTls> {
+        let tls = Arc::new(self);
+        let followed = Arc::downgrade(&tls);
+        drop(crate::spawn(async move {
+            while let Some(tls) = followed.upgrade() {
+                tls.current().await;
+                drop(tls);
+                clock::sleep(FOLLOW_EVERY).await;
+            }
+        }));
+        tls
+    }
+
     fn check(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let Some(accepts) = &self.accepts else { return Ok(()) };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
@@ -72,10 +90,14 @@ impl ClientTls {
 
     async fn current(self: &Arc<Self>) -> Arc<ClientConfig> {
         let reloaded = async {
-            let (tls, turn) = (self.clone(), self.reading.clone().lock_owned().await);
+            let (tls, mut rejected) = (self.clone(), self.reading.clone().lock_owned().await);
             crate::blocking(move || {
-                tls.reload();
-                drop(turn);
+                let why = tls.reload().err().map(|error| error.to_string());
+                if let Some(why) = why.as_ref().filter(|_| why != *rejected) {
+                    expiry::count_rejected();
+                    tracing::warn!("new connections use the certificates from before: {why}");
+                }
+                *rejected = why;
             })
             .await;
         };
@@ -83,24 +105,15 @@ impl ClientTls {
         self.current.lock().expect("no holder panics").1.clone()
     }
 
-    fn reload(&self) {
-        let contents = self.files.read();
+    fn reload(&self) -> Result<(), BadTlsFile> {
+        let contents = self.files.read()?;
         let mut current = self.current.lock().expect("no holder panics");
-        let changed = contents.and_then(|contents| match contents == current.0 {
-            true => Ok(None),
-            false => {
-                self.may_replace(&current.0, &contents)?;
-                self.files.config(&contents).map(|config| Some((contents, config)))
-            }
-        });
-        match changed {
-            Ok(None) => {}
-            Ok(Some(next)) => *current = next,
-            Err(error) => {
-                expiry::count_rejected();
-                tracing::warn!("new connections use the certificates from before: {error}");
-            }
+        if contents != current.0 {
+            self.may_replace(&current.0, &contents)?;
+            let config = self.files.config(&contents)?;
+            *current = (contents, config);
         }
+        Ok(())
     }
 
     /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not say
