@@ -334,6 +334,7 @@ async fn has_lost_its_voters(raft: &Raft, node_id: u64, past: &Past) -> Result<b
 
 async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartError> {
     let me = Peer { name: config.node_name.clone(), rpc_addr: config.rpc_addr.clone(), level: config.level };
+    tracing::info!("the data directory has no log, so this node begins a new cluster");
     let initialized = raft.initialize(BTreeMap::from([(config.node_id, me)])).await;
     initialized.map_err(|error| StartError::Raft(error.to_string()))
 }

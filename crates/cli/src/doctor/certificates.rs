@@ -60,7 +60,8 @@ pub fn expiring<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
                 reason,
                 Certainty::Certain,
                 format!("the certificate {} {ends} at {}", file.display(), shown(ms)),
-                "replace the file: `seedlog certs issue DIR NAME --force` renews it, and nodes need no restart",
+                "replace the file: `seedlog certs issue DIR NAME --force` renews it (see --valid-for), and nodes need no \
+                 restart",
             ))
         }
     };

@@ -96,7 +96,8 @@ fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
         "OTHER_CLUSTER",
         Certainty::Likely,
         format!("the node belongs to the cluster {}, and gossips with the nodes of {own}", listed.cluster_id),
-        "correct start-join-addrs on this node; to move it into this cluster, delete its data directory first",
+        "find out which cluster has the records that you need: the node that you asked may be the wrong one. Then correct \
+         data-dir or start-join-addrs on the nodes of the other cluster; only an empty data directory can join",
     );
     is_foreign.then(|| Located { node: Some(member.shown()), finding })
 }
