@@ -60,7 +60,7 @@ fn a_follower_is_not_ready(cut: impl FnOnce(&Cluster, usize, usize) + Send, why:
         };
         cut(&cluster, follower, leader);
         eventually("it says why", || not_ready().filter(|said| said.contains(why)));
-        cluster.reconnect(follower);
+        cluster.others(leader).into_iter().chain([leader]).for_each(|number| cluster.reconnect(number));
         eventually("it is ready again", || not_ready().filter(String::is_empty));
     });
 }
