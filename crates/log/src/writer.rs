@@ -79,7 +79,7 @@ impl Writer {
     }
 
     /// Writes to a removed file succeed, but no start finds them again.
-    fn check_store_is_in_place(&self) -> Result<(), WriteError> {
+    pub(crate) fn check_store_is_in_place(&self) -> Result<(), WriteError> {
         let Segment { file, store_path, .. } = &*self.active;
         let gone = || io::Error::new(io::ErrorKind::NotFound, "another program has removed or replaced the file");
         let found = file.is_at(store_path).and_then(|is_there| is_there.then_some(()).ok_or_else(gone));

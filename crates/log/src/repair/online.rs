@@ -2,7 +2,7 @@
 //!
 //! Only closed segments are repaired. Nothing is written to them any more, so the new store can be built while the
 //! writer works. Then the writer puts the new store in place ([`crate::Writer::adopt`]). An active segment is closed
-//! first.
+//! first. If it has no entry, the writer writes its header and its state again instead.
 
 use crate::config::Config;
 use crate::error::{OpenError, ReadError, WriteError};
@@ -10,7 +10,7 @@ use crate::reader::Reader;
 use crate::repair::damaged_from;
 use crate::repair::rewrite::{NewStore, StoreRewrite};
 use crate::repair::survey::{Missing, SegmentSurvey, StateSummary, missing_of};
-use crate::segment::files::{Segment, read_state, write_state};
+use crate::segment::files::{Segment, read_state, read_store_header, write_state};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
 use crate::segments::SegmentInfo;
@@ -38,7 +38,8 @@ pub enum Examined {
     Gone,
     /// The writer still appends to the segment. Close the segment first.
     Open,
-    /// The segment is complete. The read that failed used a file that has been replaced, or it failed only once.
+    /// The segment is complete. The read that failed used a file that has been replaced, or it failed only once. Or the
+    /// segment has no entry, and [`Writer::adopt`] repairs it.
     Sound(Box<RepairedSegment>),
     /// The damaged segment can be an earlier one, if the state of the examined one must be computed from it.
     Damaged(Box<DamagedSegment>),
@@ -92,6 +93,11 @@ impl SegmentRepairer {
         let table = segments.table();
         let Some(at) = table.find(index) else { return Ok(Examined::Gone) };
         let (segment, end) = (table.segments[at], table.end_of(at));
+        let complete =
+            || Examined::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None }));
+        if (segment.first_index, end) == (index, index) {
+            return Ok(complete());
+        }
         if at + 1 == table.segments.len() {
             return Ok(if index < end { Examined::Open } else { Examined::Gone });
         }
@@ -111,7 +117,7 @@ impl SegmentRepairer {
         survey.state = Some(StateSummary::of(&before));
         survey.header = survey.header.filter(|header| header.salt == segment.salt);
         if survey.is_sound() && survey.sound_end() >= end && !survey.state_damaged {
-            return Ok(Examined::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None })));
+            return Ok(complete());
         }
         let last = self.state(end).and_then(|state| state.last);
         let repairer = self.clone();
@@ -201,6 +207,9 @@ impl Writer {
         let segments = self.segments.clone();
         let table = segments.table();
         let Some(at) = table.position(segment).filter(|at| table.end_of(*at) == *end) else { return Ok(false) };
+        if segment.first_index == *end {
+            return self.guard(Writer::repair_empty_segment).map(|()| true);
+        }
         self.guard(|writer| {
             let (disk, dir) = (&*writer.disk, &writer.dir);
             let store = path(dir, segment.first_index, "store");
@@ -223,5 +232,23 @@ impl Writer {
             });
             Ok(true)
         })
+    }
+
+    /// Writes the header and the state of the active segment again, if they are damaged. The segment has no entry.
+    fn repair_empty_segment(&mut self) -> Result<(), WriteError> {
+        let Segment { first_index, salt, file, store_path, .. } = &*self.active;
+        let (disk, first_index, salt) = (&*self.disk, *first_index, *salt);
+        self.check_store_is_in_place()?;
+        if !read_store_header(disk, store_path, first_index).is_ok_and(|header| header.salt == salt) {
+            let header = StoreHeader { first_index, salt, owner: self.config.owner };
+            let written = file.write_all_at(&header.encode(), 0).and_then(|()| file.sync_data());
+            written.map_err(io_at("write the header of", store_path))?;
+            tracing::info!(store = %store_path.display(), "repaired the header of an empty segment");
+        }
+        if !read_state(disk, &self.dir, first_index).is_ok_and(|state| state.is_some()) {
+            write_state(disk, &self.dir, &self.fold).map_err(io_at("write the state of", store_path))?;
+            tracing::info!(store = %store_path.display(), "repaired the state of an empty segment");
+        }
+        Ok(())
     }
 }

@@ -25,7 +25,8 @@ pub struct Scrub {
 pub enum Scrubbed {
     /// The step read this many bytes and found no damage.
     Sound { bytes: u64 },
-    /// The segment that contains the entry `index` is damaged. The next step continues with the next segment.
+    /// The segment that contains the entry `index`, or the empty one that begins with it, is damaged. The next step
+    /// continues with the next segment.
     Unsound { index: u64 },
     /// The pass is complete.
     End,
@@ -63,7 +64,7 @@ impl Scrub {
                 self.next_index = segment.first_index + 1;
                 match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), at + 1 < table.segments.len()) {
                     Some(current) => current,
-                    None => return self.unsound(segment, segment.first_index),
+                    None => return self.unsound(segment, None),
                 }
             }
         };
@@ -74,15 +75,16 @@ impl Scrub {
                 }
                 Scrubbed::Sound { bytes }
             }
-            Err(()) => self.unsound(&current.segment, current.next_index.min(current.end.saturating_sub(1))),
+            Err(()) => self.unsound(&current.segment, Some(current.next_index.min(current.end.saturating_sub(1)))),
         }
     }
 
-    /// Reports damage only if the segment still exists. It may have been truncated or replaced during the step.
-    fn unsound(&self, segment: &SegmentInfo, index: u64) -> Scrubbed {
+    /// Reports damage in the `entry`, or else in the header or the state, but only if the log still has it. The segment
+    /// may have been truncated or replaced during the step.
+    fn unsound(&self, segment: &SegmentInfo, entry: Option<u64>) -> Scrubbed {
         let table = self.repairer.reader.segments.table();
-        if table.position(segment).is_some_and(|at| index < table.end_of(at)) {
-            Scrubbed::Unsound { index }
+        if table.position(segment).is_some_and(|at| entry.is_none_or(|index| index < table.end_of(at))) {
+            Scrubbed::Unsound { index: entry.unwrap_or(segment.first_index) }
         } else {
             Scrubbed::Sound { bytes: 0 }
         }

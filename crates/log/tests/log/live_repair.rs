@@ -110,6 +110,18 @@ fn a_log_that_is_as_it_was_is_read_to_its_end_and_nothing_is_found() {
 }
 
 #[test]
+fn damage_in_a_newest_segment_without_entries_is_found_and_repaired() {
+    for kind in ["store", "state"] {
+        let mut log = in_use();
+        log.opened.writer.close(VALUES as u64 - 1).unwrap();
+        log.disk.corrupt(&stores(&log.disk).last().unwrap().with_extension(kind), 10, 0x10);
+        assert_eq!(log.scrub(200), [VALUES as u64], "{kind}");
+        assert_eq!(log.repair(VALUES as u64, &BTreeMap::new()), Ok(0), "{kind}");
+        log.check_repaired(kind);
+    }
+}
+
+#[test]
 fn a_flipped_bit_anywhere_is_found_and_repaired_under_the_reader() {
     let peer = peer();
     let (mut found, mut needless) = (0, 0);
