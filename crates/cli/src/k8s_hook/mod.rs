@@ -6,12 +6,12 @@ mod services;
 use crate::failure::{Exit, Failure};
 use crate::signals::Signals;
 use axum::Router;
-use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, FromRequest as _, Request};
+use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use clap::Args;
+use futures_util::StreamExt as _;
 use seedlog_runtime::clock;
 use serde_json::Value;
 use std::process::ExitCode;
@@ -49,10 +49,9 @@ pub async fn run(args: Hook) -> Exit {
     let addr = listener.local_addr().map_err(cannot)?;
     tracing::info!("serves Metacontroller's hooks on {addr}");
     let router = Router::new()
-        .route("/sync", post(|request| serve(request, services::sync)))
-        .route("/finalize", post(|request| serve(request, services::finalize)))
-        .route("/livez", get(|| async { "ok\n" }))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
+        .route("/sync", post(|body| serve(body, services::sync)))
+        .route("/finalize", post(|body| serve(body, services::finalize)))
+        .route("/livez", get(|| async { "ok\n" }));
     connections::serve(listener, router, signals.next()).await;
     Ok(ExitCode::SUCCESS)
 }
@@ -60,17 +59,30 @@ pub async fn run(args: Hook) -> Exit {
 type Handler = fn(&Value) -> Result<Value, services::BadRequest>;
 
 /// Reads one request at a time, so that the hook needs the memory of one.
-async fn serve(request: Request, hook: Handler) -> Response {
+async fn serve(body: Body, hook: Handler) -> Response {
     static TURN: Mutex<()> = Mutex::const_new(());
-    let read = async { (TURN.lock().await, Bytes::from_request(request, &()).await) };
+    let read = async { (TURN.lock().await, read(body).await) };
     match clock::timeout(READ_TIME_MAX, read).await {
         Ok((_turn, body)) => body.map(|body| answer(&body, hook)).into_response(),
         Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_TIME_MAX:?}\n")).into_response(),
     }
 }
 
+/// Copies each chunk. axum's extractors keep all chunks, and a chunk of one byte can hold a whole read buffer.
+async fn read(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
+    let (mut chunks, mut whole) = (body.into_data_stream(), Vec::new());
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(|error| (StatusCode::BAD_REQUEST, format!("cannot read the body: {error}\n")))?;
+        if whole.len() + chunk.len() > BODY_BYTES_MAX {
+            return Err((StatusCode::PAYLOAD_TOO_LARGE, format!("the body has more than {BODY_BYTES_MAX} bytes\n")));
+        }
+        whole.extend_from_slice(&chunk);
+    }
+    Ok(whole)
+}
+
 /// Metacontroller reports the text of a refusal as an event of the StatefulSet.
-fn answer(body: &Bytes, hook: Handler) -> Response {
+fn answer(body: &[u8], hook: Handler) -> Response {
     let answer = services::check_values(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
     match answer {
         Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer.to_string()).into_response(),

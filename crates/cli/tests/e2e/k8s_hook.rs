@@ -1,6 +1,7 @@
 //! `seedlog k8s-hook` with the requests of Metacontroller. `k8s_hook.json` has the form that its documentation gives,
 //! with the StatefulSet of deploy/seedlog.
 
+use crate::faults::memory::sample;
 use crate::node::{Answer, SOON, seedlog, text};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -114,4 +115,23 @@ fn idle_connections_and_long_heads_are_closed_and_delay_nobody() {
     }
     let unfinished = format!("{:a<16384}", "GET /livez HTTP/1.1\r\nx: ");
     assert_eq!(Answer::read(&mut sent(&unfinished)).status, 431);
+}
+
+#[test]
+fn a_body_takes_no_more_memory_in_tiny_chunks_and_has_a_limit() {
+    let hook = Hook::start();
+    let before_mib = sample(hook.child.id()).peak;
+    let mut socket = TcpStream::connect(&hook.addr).unwrap();
+    socket.set_read_timeout(Some(SOON)).unwrap();
+    // Each chunk has one byte of the body. The hook reads the spaces after its size, but need not keep them.
+    let chunks = format!("1{: <1000}\r\nx\r\n", "").repeat(50_000);
+    let head = "POST /sync HTTP/1.1\r\nHost: hook\r\nTransfer-Encoding: chunked\r\n\r\n";
+    // A slow hook may close the connection at its deadline.
+    let _ = socket.write_all(format!("{head}{chunks}0\r\n\r\n").as_bytes());
+    let _ = socket.read_to_end(&mut Vec::new());
+    let grown_mib = sample(hook.child.id()).peak - before_mib;
+    assert!(grown_mib < 10.0, "{grown_mib} MiB");
+
+    let refused = hook.post("/sync", &" ".repeat((8 << 20) + 1));
+    assert_eq!((refused.status, refused.body.trim()), (413, "the body has more than 8388608 bytes"));
 }
