@@ -62,7 +62,11 @@ pub async fn run(
     }
     // The last write of a stopping node can fail, too.
     match ended.or_else(|| agent.node().stop_reason().map(Ok)) {
-        None | Some(Ok(StopReason::Shutdown)) => Ok(ExitCode::SUCCESS),
+        // An idle node has nothing to write, so its stop does not wait for a disk that hangs.
+        None | Some(Ok(StopReason::Shutdown)) => match agent.node().monitor().disk_works() {
+            Ok(()) => Ok(ExitCode::SUCCESS),
+            Err(why) => Err(Failure::new(format!("the node has stopped, but {why}. Acknowledged records are safe"))),
+        },
         Some(Ok(StopReason::Failed(why))) => Err(Failure::new(format!("the node has stopped: {why}"))),
         Some(Err(failure)) => Err(failure),
     }

@@ -129,7 +129,7 @@ impl Monitor {
 
     /// # Errors
     /// If the node waits for the disk for so long that this node should not lead.
-    pub(crate) fn disk_works(&self) -> Result<(), Unready> {
+    pub fn disk_works(&self) -> Result<(), Unready> {
         let longest = self.node.config().disk_operation_max();
         let is_stalled =
             self.node.log_store().shared().is_disk_stalled(longest) || self.node.disk_space().is_stalled(longest);

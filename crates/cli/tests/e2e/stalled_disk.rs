@@ -208,6 +208,18 @@ fn an_idle_node_replaces_a_removed_reserve_and_stops_without_its_directory() {
 }
 
 #[test]
+fn an_idle_node_whose_disk_hangs_ends_with_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    // Only the probe of the disk makes this call, so the stop itself does not hang.
+    let (library, data) = (compile(dir.path(), HANGING_STATVFS), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let mut node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &environment);
+    std::fs::write(dir.path().join(node.pid().to_string()), "").unwrap();
+    within(SOON, || readyz(&node).1.contains("DISK_STALLED").then_some(()));
+    assert_eq!(node.terminate(), Some(1), "{}", node.stderr());
+}
+
+#[test]
 fn the_tail_of_a_single_node_outlasts_a_stalled_disk() {
     let dir = tempfile::tempdir().unwrap();
     let (library, data) = (compile(dir.path(), HANGING_STATVFS), dir.path().join("data"));
