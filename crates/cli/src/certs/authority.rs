@@ -11,16 +11,19 @@ use rcgen::{
 use seedlog_runtime::clock;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use x509_parser::pem::parse_x509_pem;
+use x509_parser::parse_x509_certificate;
+use x509_parser::pem::{Pem, parse_x509_pem};
 
 /// The names of the files, as in the book. The key of `root-client.pem` is in `root-client-key.pem`.
-const CA: &str = "ca";
+pub const CA: &str = "ca";
 const CA_VALID_FOR: Age = Age(10 * 365 * 86_400_000);
 /// Certificates are valid from a moment before their creation, for machines with a slow clock.
 const CLOCK_MS_BEHIND_MAX: u64 = 3_600_000;
 
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
+    /// The authority's own certificate, as DER.
+    certificate: Vec<u8>,
     expires_ms: u64,
 }
 
@@ -40,9 +43,22 @@ pub struct Issued {
 }
 
 impl Issued {
-    /// Reads `NAME.pem` in `dir`. `None` if there is no such certificate.
-    pub fn read(dir: &Path, name: &str) -> Option<Issued> {
-        let pem = parse_x509_pem(files::read(&paths(dir, name).0).ok()?.as_bytes()).ok()?.1;
+    /// Reads `NAME.pem` in `dir`. `None` if there is no such file.
+    ///
+    /// # Errors
+    /// If the file has no certificate, because a renewal would then lose its names.
+    pub fn read(dir: &Path, name: &str) -> Result<Option<Issued>, Failure> {
+        let path = paths(dir, name).0;
+        if !files::is_there(&path) {
+            return Ok(None);
+        }
+        let advice = "remove the file, and give the hosts and names of the new certificate";
+        let bad = || Failure::new(format!("{} has no certificate that seedlog can renew: {advice}", path.display()));
+        Issued::parse(&files::read(&path)?, name).map(Some).ok_or_else(bad)
+    }
+
+    fn parse(text: &str, name: &str) -> Option<Issued> {
+        let pem = parse_x509_pem(text.as_bytes()).ok()?.1;
         let parsed = pem.parse_x509().ok()?;
         let common = parsed.subject().iter_common_name().find_map(|name| name.as_str().ok());
         let names = parsed.subject_alternative_name().ok()?;
@@ -68,37 +84,37 @@ impl Authority {
         let certificate = params.self_signed(&key).map_err(Failure::new)?;
         let files = pair(dir, CA, certificate.pem(), &key);
         let expires_ms = clock::wall_ms() + CA_VALID_FOR.0;
-        Ok((Authority { issuer: Issuer::new(params, key), expires_ms }, files))
+        Ok((Authority { issuer: Issuer::new(params, key), certificate: certificate.der().to_vec(), expires_ms }, files))
     }
 
-    /// Reads the authority that is in `dir`.
+    /// Reads the authority that is in `dir`. During a change of the CA, `ca.pem` has two; the key selects one.
     pub fn read(dir: &Path) -> Result<Authority, Failure> {
         let (certificate, key) = paths(dir, CA);
         let bad = |path: &Path, why: &str| Failure::new(format!("{}: {why}", path.display()));
         let pair = KeyPair::from_pem(&files::read(&key)?)
             .map_err(|error| bad(&key, &format!("it is no private key that seedlog can use: {error}")))?;
         let text = files::read(&certificate)?;
-        let pem = parse_x509_pem(text.as_bytes()).map_err(|_| bad(&certificate, "it is no certificate (PEM)"))?.1;
+        let all: Vec<Pem> = Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok).collect();
+        let has_key = |pem: &&Pem| {
+            pem.parse_x509().is_ok_and(|it| *it.public_key().subject_public_key.data == *pair.public_key_raw())
+        };
+        let pem = all.iter().find(has_key).or(all.first());
+        let pem = pem.ok_or_else(|| bad(&certificate, "it is no certificate (PEM)"))?;
         let parsed = pem.parse_x509().map_err(|error| bad(&certificate, &format!("it is no certificate: {error}")))?;
         if !parsed.is_ca() {
             return Err(bad(&certificate, "it is no certificate of an authority, so it cannot sign others"));
         }
-        if *parsed.public_key().subject_public_key.data != *pair.public_key_raw() {
+        if !has_key(&pem) {
             return Err(bad(&key, &format!("it is not the key of {}", certificate.display())));
         }
         let expires_ms = parsed.validity().not_after.timestamp().max(0) as u64 * 1000;
-        let issuer = Issuer::from_ca_cert_pem(&text, pair).map_err(|error| bad(&certificate, &error.to_string()))?;
-        Ok(Authority { issuer, expires_ms })
+        let issuer = Issuer::from_ca_cert_der(&pem.contents.as_slice().into(), pair);
+        let issuer = issuer.map_err(|error| bad(&certificate, &error.to_string()))?;
+        Ok(Authority { issuer, certificate: pem.contents.clone(), expires_ms })
     }
 
     /// Creates a key and a certificate, as the files `NAME.pem` and `NAME-key.pem` in `dir`.
     pub fn issue(&self, dir: &Path, file: &str, subject: &Subject, valid_for: Age) -> Result<[New; 2], Failure> {
-        // Some file systems ignore the case.
-        if file.eq_ignore_ascii_case(CA) || file.to_ascii_lowercase().ends_with("-key") {
-            return Err(Failure::usage(format!(
-                "{file}.pem is the name of the authority or of a key: choose another name"
-            )));
-        }
         if clock::wall_ms().saturating_add(valid_for.0) > self.expires_ms {
             let expires = shown(self.expires_ms as i64);
             return Err(Failure::usage(format!("--valid-for {valid_for}: the authority itself expires at {expires}")));
@@ -114,7 +130,23 @@ impl Authority {
         params.subject_alt_names = hosts.chain(subject.spiffe.clone().map(|id| id.0)).collect();
         let key = generate()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(Failure::new)?;
+        self.check_is_issuer_of(certificate.der())?;
         Ok(pair(dir, file, certificate.pem(), &key))
+    }
+
+    /// rcgen keeps only one value of each attribute of a name. No client would find the CA by the shorter name.
+    fn check_is_issuer_of(&self, certificate: &[u8]) -> Result<(), Failure> {
+        let parse = |der| parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(Failure::new);
+        let (own, issued) = (parse(&self.certificate)?, parse(certificate)?);
+        if own.subject().as_raw() == issued.issuer().as_raw() {
+            return Ok(());
+        }
+        Err(Failure::new(format!(
+            "nothing was written: seedlog cannot sign for the authority \"{}\", because it would write this name as \
+             \"{}\". Use the program that created the authority",
+            own.subject(),
+            issued.issuer()
+        )))
     }
 }
 

@@ -1,6 +1,6 @@
 //! `seedlog certs issue DIR NAME`.
 
-use super::authority::{Authority, Issued, Subject};
+use super::authority::{Authority, CA, Issued, Subject};
 use super::files;
 use super::init::{SERVER, VALID_FOR_MS};
 use super::names::{CommonName, Host, SpiffeId};
@@ -53,7 +53,13 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is no name for a file in {}", dir.display())));
     }
-    let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name) {
+    // Some file systems ignore the case.
+    if name.eq_ignore_ascii_case(CA) || name.to_ascii_lowercase().ends_with("-key") {
+        return Err(Failure::usage(format!(
+            "{name}.pem is the name of the authority or of a key: choose another name"
+        )));
+    }
+    let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name)? {
         None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
         Some(Issued { subject: old, valid_for: before }) => (
             if host.is_empty() { old.hosts } else { host },

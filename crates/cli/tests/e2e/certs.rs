@@ -1,6 +1,8 @@
 //! `seedlog certs`: the files work with other programs, are protected, and are never lost by accident.
 
 use crate::node::{must, run, text};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use seedlog_auth::{Acl, Action, Identity};
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -201,4 +203,36 @@ fn a_renewal_keeps_what_it_does_not_name() {
     for name in ["policy.csv", "gossip.key"] {
         assert_eq!(files(dir)[name], before[name], "{name}");
     }
+}
+
+#[test]
+fn a_renewal_needs_the_old_certificate_and_finds_its_authority_among_two() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = dir.path();
+    must_certs(at, &["init", "old"]);
+    must_certs(at, &["init", "new"]);
+    let both = ["old", "new"].map(|name| std::fs::read(at.join(name).join("ca.pem")).unwrap()).concat();
+    std::fs::write(at.join("new/ca.pem"), both).unwrap();
+    must_certs(at, &["issue", "new", "server", "--force"]);
+    std::fs::write(at.join("new/server.pem"), "").unwrap();
+    refused(at, &["issue", "new", "server", "--force"], 1, &["new/server.pem has no certificate"]);
+}
+
+#[test]
+fn an_authority_whose_name_repeats_an_attribute_signs_nothing() {
+    // rcgen cannot repeat an attribute, so the test changes the type O (2.5.4.10) to OU (2.5.4.11) afterwards.
+    let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::default());
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, "a");
+    params.distinguished_name.push(rcgen::DnType::OrganizationalUnitName, "b");
+    let mut der = params.self_signed(&key).unwrap().der().to_vec();
+    while let Some(at) = der.windows(5).position(|bytes| bytes == [6, 3, 0x55, 4, 10]) {
+        der[at + 4] = 11;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(der));
+    std::fs::write(dir.path().join("ca.pem"), pem).unwrap();
+    std::fs::write(dir.path().join("ca-key.pem"), key.serialize_pem()).unwrap();
+    refused(dir.path(), &["issue", ".", "web"], 1, &["cannot sign for the authority", "OU=a, OU=b"]);
+    assert_eq!(files(dir.path()).len(), 2);
 }
