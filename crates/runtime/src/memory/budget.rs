@@ -71,6 +71,11 @@ impl Budget {
         (self.0 / 16 / MIB * MIB) as u64
     }
 
+    /// How many closed segments stay open. The mapped index of each one takes up to 1 MiB.
+    pub fn open_segments(self) -> usize {
+        self.0 / 16 / MIB
+    }
+
     /// How many nodes a cluster with this leader may have. For each of the others, the leader holds up to 16 MiB of
     /// entries to send, and the large writes that this node forwards. The smallest budget allows three voters, and one
     /// that replaces a voter.
