@@ -23,6 +23,8 @@ pub enum BadRequest {
     Missing(&'static str),
     #[error("the name has {bytes} bytes, the limit is {NAME_BYTES_MAX}")]
     LongName { bytes: usize },
+    #[error("the name has the character {0:?}, and Kubernetes allows only letters, digits, '-' and '.'")]
+    NameCharacter(char),
     #[error("the annotation {ANNOTATION} of {name} must be a Service as JSON, with {POD} in its name: {why}")]
     Annotation { name: String, why: String },
     #[error("{name} has {pods} pods, and at most {PODS_MAX} get services")]
@@ -45,6 +47,10 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     let name = object["metadata"]["name"].as_str().ok_or(BadRequest::Missing("object.metadata.name"))?;
     if name.len() > NAME_BYTES_MAX {
         return Err(BadRequest::LongName { bytes: name.len() });
+    }
+    // The name becomes a part of JSON text, where other characters could add values that nobody has counted.
+    if let Some(other) = name.chars().find(|it| !(it.is_ascii_alphanumeric() || "-.".contains(*it))) {
+        return Err(BadRequest::NameCharacter(other));
     }
     let template = object["metadata"]["annotations"][ANNOTATION].as_str();
     let template = template.ok_or(BadRequest::Missing("annotation seedlog/service-per-pod"))?;
@@ -103,6 +109,13 @@ mod tests {
         let mut request = request(2000);
         request["object"]["metadata"]["name"] = "x".repeat(254).into();
         assert_eq!(sync(&request).unwrap_err().to_string(), "the name has 254 bytes, the limit is 253");
+    }
+
+    #[test]
+    fn a_name_cannot_add_json_to_a_service() {
+        let mut request = request(1);
+        request["object"]["metadata"]["name"] = r#"a","more":"b"#.into();
+        assert!(matches!(sync(&request), Err(BadRequest::NameCharacter('"'))));
     }
 
     #[test]
