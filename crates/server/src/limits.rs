@@ -7,6 +7,9 @@ pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 pub(crate) const READ_RECORDS_MAX: usize = 32 << 10;
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
+/// The names of all headers of one record. JSON always shows them as text, which can be six times as long.
+pub(crate) const HEADER_NAMES_BYTES_MAX: usize = 1 << 20;
+
 /// The largest request without records. Errors repeat parts of a request, in a form that can be six times as long.
 pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 

@@ -1,7 +1,7 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
 use crate::error::malformed;
-use crate::limits::Limits;
+use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
 use crate::open::{Opened, Target};
 use crate::partitioning;
 use crate::service::Service;
@@ -198,7 +198,15 @@ pub(crate) fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
             )));
         }
         let max = limits.record_bytes_max;
-        if bytes > max { Err(ApiError::RecordTooLarge { index, bytes, max }) } else { Ok(()) }
+        if bytes > max {
+            return Err(ApiError::RecordTooLarge { index, bytes, max });
+        }
+        let names: usize = record.headers.clone().map(|header| header.0.len()).sum();
+        if names > HEADER_NAMES_BYTES_MAX {
+            let limit = format!("the limit is {HEADER_NAMES_BYTES_MAX}");
+            return Err(malformed(format!("the names of the headers of record {index} have {names} bytes, {limit}")));
+        }
+        Ok(())
     })?;
     let bytes = batch.bytes().len() - HEADER_BYTES;
     if bytes > max {
@@ -239,6 +247,16 @@ mod tests {
 
     fn refusal(request: ProduceRequest) -> String {
         accept(request, &Limits::default()).unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn a_larger_record_limit_does_not_allow_longer_names_of_headers() {
+        let limits = Limits { record_bytes_max: 2 << 20, ..Limits::default() };
+        let named =
+            |bytes| Record { headers: vec![Header { name: "n".repeat(bytes), ..Header::default() }], ..record(0) };
+        assert!(accept(one(named(1 << 20)), &limits).is_ok());
+        let refused = accept(one(named((1 << 20) + 1)), &limits).unwrap_err().to_string();
+        assert_eq!(refused, "the names of the headers of record 0 have 1048577 bytes, the limit is 1048576");
     }
 
     #[tokio::test]

@@ -124,9 +124,19 @@ fn is_zero(kind: &u32) -> bool {
     *kind == 0
 }
 
+/// JSON needs six bytes for a control character other than a tab or the end of a line. A record with more of them is
+/// shown as base64, so that no answer is much more than twice as large as its records.
+const CONTROLS_MAX: usize = 64 << 10;
+
+fn has_many_controls(record: &Record) -> bool {
+    let fields = record.headers.iter().map(|header| &header.value).chain(&record.key).chain([&record.value]);
+    fields.flatten().filter(|byte| **byte < b' ' && !b"\t\n\r".contains(byte)).nth(CONTROLS_MAX).is_some()
+}
+
 impl RecordOut {
-    /// With `as_text`, bytes that are UTF-8 are shown as text instead of base64.
+    /// With `as_text`, bytes that are UTF-8 are shown as text instead of base64, within [`CONTROLS_MAX`].
     pub fn of(record: Record, as_text: bool) -> RecordOut {
+        let as_text = as_text && !has_many_controls(&record);
         let shown = |bytes: &Bytes| match std::str::from_utf8(bytes) {
             Ok(text) if as_text => (None, Some(text.to_owned())),
             _ => (Some(STANDARD.encode(bytes)), None),
@@ -273,6 +283,15 @@ mod tests {
 
     fn refusal(body: &str) -> String {
         request(body.as_bytes()).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_record_with_very_many_control_characters_is_not_shown_as_text() {
+        for (byte, in_key, is_text) in [(1, 0, true), (1, 1, false), (b'\n', 1, true)] {
+            let (value, key) = (vec![byte; CONTROLS_MAX].into(), Some(vec![byte; in_key].into()));
+            let shown = RecordOut::of(Record { value, key, ..Record::default() }, true);
+            assert_eq!((shown.value_text.is_some(), shown.value.is_none()), (is_text, is_text), "{byte}, {in_key}");
+        }
     }
 
     #[test]
