@@ -102,7 +102,7 @@ impl Security {
         config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())).followed());
         config.acl = Some(acl);
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
-            tracing::error!("the server certificate {fault}, so no client can connect");
+            tracing::error!("the server certificate {fault}, so seedlog's clients and nodes cannot connect");
         }
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);

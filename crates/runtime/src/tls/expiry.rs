@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer as _;
 
 static EXPIRIES: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
-/// The Unix time from which the server's certificate is valid, and whether it is for servers.
-static SERVER: Mutex<(i64, bool)> = Mutex::new((0, true));
+/// The Unix time from which the server's certificate is valid, and its fault that no time corrects.
+static SERVER: Mutex<(i64, Option<&str>)> = Mutex::new((0, None));
 static REJECTED: AtomicU64 = AtomicU64::new(0);
 
 /// The certificates of this process.
@@ -32,11 +33,11 @@ pub fn expired_certificates() -> Vec<&'static str> {
     certificate_state().expiries.into_iter().filter(|(_, second)| *second < now).map(|(file, _)| file).collect()
 }
 
-/// Why each client refuses the server's certificate, whichever CA it trusts, apart from its expiry. The text continues
-/// "the certificate".
+/// Why seedlog's clients and nodes refuse the server's certificate, whichever CA they trust and whichever name they
+/// call, apart from its expiry. The text continues "the certificate".
 pub fn server_certificate_fault() -> Option<&'static str> {
     match *SERVER.lock().expect("no holder panics") {
-        (_, false) => Some("is not for servers"),
+        (_, Some(fault)) => Some(fault),
         (from, _) if from > (crate::clock::wall_ms() / 1000).cast_signed() => Some("is not valid yet"),
         _ => None,
     }
@@ -47,7 +48,15 @@ pub fn note_server(chain: &[CertificateDer<'_>]) {
     note("server", chain);
     if let Some(Ok((_, own))) = chain.first().map(|own| X509Certificate::from_der(own)) {
         let is_for_servers = own.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
-        *SERVER.lock().expect("no holder panics") = (own.validity().not_before.timestamp(), is_for_servers);
+        let names = own.subject_alternative_name().ok().flatten();
+        let is_host = |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_));
+        let faults = [
+            (!is_for_servers, "is not for servers"),
+            (own.is_ca(), "is that of a CA"),
+            (!names.is_some_and(|names| names.value.general_names.iter().any(is_host)), "names no host"),
+        ];
+        let fault = faults.into_iter().find_map(|(applies, fault)| applies.then_some(fault));
+        *SERVER.lock().expect("no holder panics") = (own.validity().not_before.timestamp(), fault);
     }
 }
 

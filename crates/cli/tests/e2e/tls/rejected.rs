@@ -64,3 +64,20 @@ fn a_node_that_starts_with_the_certificate_of_a_client_is_not_ready_until_it_get
     certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
     within(SOON, || (node.curl("GET", "/readyz", "").status == 200).then_some(()));
 }
+
+#[test]
+fn a_node_that_starts_with_the_certificate_of_a_ca_or_without_hosts_is_not_ready() {
+    let authority = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    for (hosts, is_ca, fault) in
+        [(vec!["127.0.0.1".to_owned()], authority, "is that of a CA"), (vec![], rcgen::IsCa::NoCa, "names no host")]
+    {
+        let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new(hosts).unwrap());
+        params.is_ca = is_ca;
+        let Secured { node, .. } = &Secured::start(|certs: &Certs| {
+            std::fs::write(certs.file("server.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
+            std::fs::write(certs.file("server-key.pem"), key.serialize_pem()).unwrap();
+        });
+        within(SOON, || node.stderr().contains(&format!("the server certificate {fault}")).then_some(()));
+        within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_UNUSABLE").then_some(()));
+    }
+}
