@@ -9,12 +9,14 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
 use crate::peer::stuck::Stuck;
+use crate::storage::disk_space::room_to_free;
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::{clock, select};
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -258,6 +260,7 @@ impl Monitor {
     }
 
     /// The disk of a follower, if this node leads and the followers with full disks leave it no majority for records.
+    /// It is the fullest disk of the majority with the most free space.
     pub(crate) fn blocked_by_full_disks(&self) -> Option<NoSpace> {
         let mut full = self.node.peers().contact().full();
         if full.is_empty() {
@@ -265,11 +268,10 @@ impl Monitor {
         }
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
-        let mut missing = self.silent_voters(&seen);
+        let silent = self.silent_voters(&seen);
         full.retain(|node_id, _| self.is_reachable(*node_id));
-        let had_majority = seen.state == ServerState::Leader && is_majority_without(&seen, &missing);
-        missing.extend(full.keys());
-        full.into_values().next().filter(|_| had_majority && !is_majority_without(&seen, &missing))
+        let needed = fullest_needed(full, |full| is_majority_without(&seen, &(full | &silent)));
+        needed.filter(|_| seen.state == ServerState::Leader)
     }
 
     /// The other voters that do not answer this node.
@@ -306,6 +308,24 @@ impl Monitor {
         let membership = &seen.committed_membership_config;
         if membership.membership().get_node(&node_id).is_some() { None } else { *membership.log_id() }
     }
+}
+
+/// Adds the `full` disks to the other nodes, those with more room first, and returns the one that completes a majority.
+/// `None` if the majority needs none of them, or if all of them are not enough.
+fn fullest_needed(
+    full: BTreeMap<u64, NoSpace>,
+    is_majority_without: impl Fn(&BTreeSet<u64>) -> bool,
+) -> Option<NoSpace> {
+    let mut missing: BTreeSet<u64> = full.keys().copied().collect();
+    if is_majority_without(&missing) {
+        return None;
+    }
+    let mut disks = Vec::from_iter(full);
+    disks.sort_by_key(|(_, disk)| Reverse(room_to_free(disk.free_bytes, disk.reserve_bytes)));
+    disks
+        .into_iter()
+        .find(|(node_id, _)| missing.remove(node_id) && is_majority_without(&missing))
+        .map(|(_, disk)| disk)
 }
 
 fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) -> bool {
@@ -383,4 +403,19 @@ async fn update(node: &Node, stuck: &mut Stuck) -> bool {
         }
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_that_the_majority_can_do_without_does_not_count() {
+        let full = BTreeMap::from(
+            [(1, 10), (2, 30), (3, 20)].map(|(id, free_bytes)| (id, NoSpace { free_bytes, ..NoSpace::default() })),
+        );
+        let needed = |spare| fullest_needed(full.clone(), |missing| missing.len() <= spare).map(|disk| disk.free_bytes);
+        assert_eq!([3, 2, 1, 0].map(needed), [None, Some(30), Some(20), Some(10)]);
+        assert_eq!(fullest_needed(full, |_| false), None);
+    }
 }
