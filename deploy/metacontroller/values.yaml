@@ -16,7 +16,7 @@ hook:
     tag: ""
   resources:
     requests: { cpu: 10m, memory: 16Mi }
-    limits: { memory: 64Mi }
+    limits: { memory: 128Mi }
 
 imagePullSecrets: []
 nodeSelector: {}

@@ -124,7 +124,7 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, format),
-        Command::K8sHook(args) => runtime::run(k8s_hook::run(args)),
+        Command::K8sHook(args) => runtime::run_on_one_thread(k8s_hook::run(args)),
         Command::Bench(args) => runtime::run(bench::run(args, format)),
     }
 }

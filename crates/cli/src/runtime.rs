@@ -12,6 +12,11 @@ pub fn run(command: impl Future<Output = Exit>) -> Exit {
     run_on(Builder::new_multi_thread(), command)
 }
 
+/// Runs a service on one thread. The allocator keeps for each thread the most memory that it ever needed.
+pub fn run_on_one_thread(service: impl Future<Output = Exit>) -> Exit {
+    run_on(Builder::new_current_thread(), service)
+}
+
 /// Runs a node within its memory.
 pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     budget.install();
