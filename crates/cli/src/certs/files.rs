@@ -76,7 +76,8 @@ pub fn create_dir(dir: &Path) -> Result<(), Failure> {
 }
 
 pub fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| cannot("read", path, &error))
+    let text = std::fs::read_to_string(path).map_err(|error| cannot("read", path, &error))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 fn exists(path: &Path) -> Failure {

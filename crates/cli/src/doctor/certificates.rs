@@ -72,7 +72,7 @@ pub fn expiring<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
 fn expiry(file: &Path) -> Result<i64, String> {
     let content = std::fs::read(file).map_err(|error| error.to_string())?;
     let mut first = None;
-    for pem in Pem::iter_from_buffer(&content) {
+    for pem in Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)) {
         let pem = pem.map_err(|error| format!("it is not in the format PEM: {error}"))?;
         if pem.label == "CERTIFICATE" {
             let certificate = pem.parse_x509().map_err(|error| format!("it has a damaged certificate: {error}"))?;

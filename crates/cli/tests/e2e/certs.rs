@@ -213,6 +213,8 @@ fn a_renewal_needs_the_old_certificate_and_finds_its_authority_among_two() {
     must_certs(at, &["init", "new"]);
     let both = ["old", "new"].map(|name| std::fs::read(at.join(name).join("ca.pem")).unwrap()).concat();
     std::fs::write(at.join("new/ca.pem"), both).unwrap();
+    let with_bom = ["\u{feff}".into(), std::fs::read(at.join("new/server.pem")).unwrap()].concat();
+    std::fs::write(at.join("new/server.pem"), with_bom).unwrap();
     must_certs(at, &["issue", "new", "server", "--force"]);
     std::fs::write(at.join("new/server.pem"), "").unwrap();
     refused(at, &["issue", "new", "server", "--force"], 1, &["new/server.pem has no certificate"]);
