@@ -72,7 +72,7 @@ impl Health for Answers {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         let service = &request.get_ref().service;
         if !is_known(service) {
-            let name = log_server::SERVICE_NAME;
+            let (name, service) = (log_server::SERVICE_NAME, &service[..service.floor_char_boundary(100)]);
             let message = format!("there is no service {service:?}; use {name:?}, or \"\" for the whole server");
             return Err(Status::not_found(message));
         }

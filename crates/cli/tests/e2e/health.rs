@@ -25,6 +25,8 @@ async fn a_ready_node_serves_and_watchers_hear_that_it_stops_and_do_not_hold_it(
     let unknown = health.check(of("log.v2.Log")).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
     assert!(unknown.message().contains("log.v1.Log"), "{unknown:?}");
+    let long = health.check(of(&"x".repeat(1000))).await.unwrap_err();
+    assert!(long.code() == Code::NotFound && long.message().len() < 200, "{long:?}");
     let mut strange = health.watch(of("log.v2.Log")).await.unwrap().into_inner();
     assert_eq!(strange.next().await.unwrap().unwrap().status(), ServingStatus::ServiceUnknown);
 

@@ -165,8 +165,9 @@ impl Service<Request<Body>> for Current {
             Ok(Rank::Stranger) if account.rank() == Rank::Node => Rank::Client,
             Ok(rank) => rank,
             Err(refused) => {
-                transport.answered();
-                return ready(Ok(refused.into_http())).boxed();
+                let answer = refused.into_http();
+                transport.answered(answer.headers());
+                return ready(Ok(answer)).boxed();
             }
         };
         account.promote(rank);
@@ -187,7 +188,7 @@ impl Service<Request<Body>> for Current {
         async move {
             let Some(Ok(answer)) = account.while_open(answered).await else { return Ok(closing()) };
             drop(reservation);
-            transport.answered();
+            transport.answered(answer.headers());
             Ok(answer.map(|body| Body::new(Answer::new(body, call, is_grpc))))
         }
         .boxed()

@@ -103,7 +103,7 @@ async fn serve_connection(
             let handler = Box::pin(routes::answer(stage, &hosts, request.ok_or(closing)?.map(Body::new)));
             let answer = call.account().while_open(handler).await.ok_or(closing)?;
             drop(under_way);
-            transport.answered();
+            transport.answered(answer.headers());
             Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
         }
     });
