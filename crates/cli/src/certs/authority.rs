@@ -52,7 +52,7 @@ impl Issued {
         if !files::is_there(&path) {
             return Ok(None);
         }
-        let advice = "remove the file, and give the hosts and names of the new certificate";
+        let advice = "replace it with `seedlog certs issue --force`, and give --host or --cn";
         let bad = || Failure::new(format!("{} has no certificate that seedlog can renew: {advice}", path.display()));
         Issued::parse(&files::read(&path)?, name).map(Some).ok_or_else(bad)
     }
