@@ -43,18 +43,19 @@ pub struct Issued {
 }
 
 impl Issued {
-    /// Reads `NAME.pem` in `dir`. `None` if there is no such file.
+    /// Reads `NAME.pem` in `dir`. `None` if there is no such file, or if it has no certificate and the new one `is_named`.
     ///
     /// # Errors
-    /// If the file has no certificate, because a renewal would then lose its names.
-    pub fn read(dir: &Path, name: &str) -> Result<Option<Issued>, Failure> {
+    /// If the file cannot be read or has no certificate, because a renewal would then lose its names.
+    pub fn read(dir: &Path, name: &str, is_named: bool) -> Result<Option<Issued>, Failure> {
         let path = paths(dir, name).0;
         if !files::is_there(&path) {
             return Ok(None);
         }
         let advice = "replace it with `seedlog certs issue --force`, and give --host or --cn";
         let bad = || Failure::new(format!("{} has no certificate that seedlog can renew: {advice}", path.display()));
-        Issued::parse(&files::read(&path)?, name).map(Some).ok_or_else(bad)
+        let old = Issued::parse(&files::read(&path)?, name);
+        if old.is_some() || is_named { Ok(old) } else { Err(bad()) }
     }
 
     fn parse(text: &str, name: &str) -> Option<Issued> {

@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use crate::failure::Failure;
+use seedlog_runtime::text::without_bom;
 use std::fs::Permissions;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt as _;
@@ -76,8 +77,8 @@ pub fn create_dir(dir: &Path) -> Result<(), Failure> {
 }
 
 pub fn read(path: &Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|error| cannot("read", path, &error))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let bytes = std::fs::read(path).map_err(|error| cannot("read", path, &error))?;
+    Ok(String::from_utf8_lossy(without_bom(&bytes)).into_owned())
 }
 
 fn exists(path: &Path) -> Failure {

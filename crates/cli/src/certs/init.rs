@@ -67,7 +67,7 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
         ("root-client", subject("root", Vec::new())),
         ("nobody-client", subject("nobody", Vec::new())),
     ] {
-        let old = Issued::read(dir, file)?;
+        let old = Issued::read(dir, file, false)?;
         let valid_for = valid_for.or(old.as_ref().map(|old| old.valid_for)).unwrap_or(Age(VALID_FOR_MS));
         let subject = match old {
             Some(old) if host.is_empty() => old.subject,

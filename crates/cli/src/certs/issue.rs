@@ -60,8 +60,7 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
         )));
     }
     let is_named = !host.is_empty() || cn.is_some();
-    let old = Issued::read(&dir, &name).or_else(|error| if is_named { Ok(None) } else { Err(error) })?;
-    let (host, cn, spiffe_id, valid_for) = match old {
+    let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name, is_named)? {
         None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
         Some(Issued { subject: old, valid_for: before }) => (
             if host.is_empty() { old.hosts } else { host },

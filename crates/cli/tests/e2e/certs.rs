@@ -218,6 +218,8 @@ fn a_renewal_needs_the_old_certificate_and_finds_its_authority_among_two() {
     must_certs(at, &["issue", "new", "server", "--force"]);
     std::fs::write(at.join("new/server.pem"), "").unwrap();
     refused(at, &["issue", "new", "server", "--force"], 1, &["new/server.pem has no certificate"]);
+    std::fs::create_dir(at.join("new/web.pem")).unwrap();
+    refused(at, &["issue", "new", "web", "--cn", "web", "--force"], 1, &["cannot read new/web.pem"]);
 }
 
 #[test]
