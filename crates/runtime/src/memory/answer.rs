@@ -1,7 +1,7 @@
 //! [`Answer`]: the body of an answer. Counts its bytes until the socket has taken them.
 
-use super::Charge;
 use super::transport::FRAME_BYTES;
+use super::{Charge, count_head};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
@@ -57,7 +57,10 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
             *body = None;
             return Poll::Pending;
         }
-        let frame = ready!(frame);
+        let mut frame = ready!(frame);
+        if let Some(trailers) = frame.as_mut().and_then(|frame| frame.as_mut().ok()?.trailers_mut()) {
+            count_head(trailers, call.account());
+        }
         let counted = |bytes: Bytes| {
             waiting.set(waiting.bytes().saturating_sub(bytes.len()));
             if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {

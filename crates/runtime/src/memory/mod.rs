@@ -16,6 +16,8 @@ mod budget;
 mod counted;
 mod excess;
 #[cfg(not(madsim))]
+mod head;
+#[cfg(not(madsim))]
 mod request;
 mod reservation;
 #[cfg(not(madsim))]
@@ -27,6 +29,8 @@ pub use answer::Answer;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::Counted;
+#[cfg(not(madsim))]
+pub use head::count_head;
 #[cfg(not(madsim))]
 pub use request::Request;
 pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};

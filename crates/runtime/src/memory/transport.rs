@@ -5,12 +5,10 @@ use crate::clock::{self, Instant};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tonic::codegen::http::{HeaderMap, Request};
+use tonic::codegen::http::Request;
 
 /// The tasks of a call, and the first buffers of its request and its answer.
 const CALL_BYTES: usize = 24 << 10;
-/// The head of an answer that waits for the socket, with the state of its stream.
-const HEAD_BYTES: usize = 2 << 10;
 /// The bytes that the HTTP/2 library needs for each frame in its queues.
 pub(super) const FRAME_BYTES: usize = 512;
 /// The library never shrinks its queue of received frames, so this part of each frame stays with the connection.
@@ -53,11 +51,6 @@ struct Queued {
     unread_frames_most: usize,
     /// How many calls may have unread bytes.
     calls_behind: usize,
-    /// The calls since the socket last took all bytes. The library keeps the heads of their answers.
-    unsent_heads: usize,
-    /// The bytes of all heads that were larger than [`HEAD_BYTES`], which only long errors are. They count until the
-    /// connection ends, because the library also flushes while it has further heads in its queue.
-    large_head_bytes: usize,
     /// The arrival and the memory of each call whose task has not run yet. The library decodes all heads that it gets.
     waiting_calls: VecDeque<(Instant, usize)>,
     waiting_bytes: usize,
@@ -93,18 +86,8 @@ impl Transport {
         self.change(|queued| queued.waiting_bytes -= queued.waiting_calls.pop_front().map_or(0, |(_, bytes)| bytes));
     }
 
-    /// The library gets an answer with these headers.
-    pub fn answered(&self, headers: &HeaderMap) {
-        let bytes: usize = headers.values().map(|value| value.len()).sum();
-        self.change(|queued| {
-            queued.unsent_heads += 1;
-            queued.large_head_bytes += if bytes > HEAD_BYTES { bytes } else { 0 };
-        });
-    }
-
     pub fn flushed(&self) {
         self.change(|queued| {
-            queued.unsent_heads = 0;
             if queued.calls_behind == 0 {
                 (queued.unread_bytes, queued.unread_frames) = (0, 0);
             }
@@ -128,7 +111,7 @@ impl Transport {
         }
         queued.unread_frames_most = queued.unread_frames_most.max(queued.unread_frames);
         let received_bytes = queued.unread_bytes.max(queued.unread_frames_most * KEPT_FRAME_BYTES);
-        let bytes = received_bytes + queued.waiting_bytes + queued.unsent_heads * HEAD_BYTES + queued.large_head_bytes;
+        let bytes = received_bytes + queued.waiting_bytes;
         queued.charge.set(bytes / STEP_BYTES * STEP_BYTES);
     }
 }
@@ -193,17 +176,6 @@ mod tests {
             (0..1024).for_each(|_| transport.read(Some(1), false, false));
             transport.flushed();
             assert_eq!(accounts.bytes(), 1024 * KEPT_FRAME_BYTES);
-        }
-    }
-
-    #[tokio::test]
-    async fn a_large_head_counts_until_the_connection_ends() {
-        let accounts = &*Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 30)));
-        let transport = Transport::new(&accounts.open());
-        for (bytes, counted) in [(HEAD_BYTES / 2, 0), (STEP_BYTES, STEP_BYTES)] {
-            transport.answered(tonic::Status::not_found("x".repeat(bytes)).into_http::<()>().headers());
-            transport.flushed();
-            assert_eq!(accounts.bytes(), counted);
         }
     }
 

@@ -4,7 +4,7 @@ use super::caller::{Caller, Guard};
 use super::multiplexer::Multiplexer;
 use super::undecodable::Blaming;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
-use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes};
+use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes, count_head};
 use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
@@ -165,8 +165,8 @@ impl Service<Request<Body>> for Current {
             Ok(Rank::Stranger) if account.rank() == Rank::Node => Rank::Client,
             Ok(rank) => rank,
             Err(refused) => {
-                let answer = refused.into_http();
-                transport.answered(answer.headers());
+                let mut answer = refused.into_http();
+                count_head(answer.headers_mut(), &account);
                 return ready(Ok(answer)).boxed();
             }
         };
@@ -186,9 +186,9 @@ impl Service<Request<Body>> for Current {
             }
         };
         async move {
-            let Some(Ok(answer)) = account.while_open(answered).await else { return Ok(closing()) };
+            let Some(Ok(mut answer)) = account.while_open(answered).await else { return Ok(closing()) };
             drop(reservation);
-            transport.answered(answer.headers());
+            count_head(answer.headers_mut(), &account);
             Ok(answer.map(|body| Body::new(Answer::new(body, call, is_grpc))))
         }
         .boxed()

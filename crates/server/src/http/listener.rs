@@ -94,16 +94,15 @@ async fn serve_connection(
         transport.call_began();
         let call = caller.account.charge(call_bytes(&request));
         request.extensions_mut().insert(caller.clone());
-        let transport = transport.clone();
         let request = request.map(|body| memory::Request::new(tonic::body::Body::new(body), transport.clone()));
         let request = Some(request).filter(|_| !caller.account.is_closed());
         let (stage, hosts, under_way) = (stage.borrow().clone(), hosts.clone(), UnderWay::new(counted.clone()));
         async move {
             let closing = "the node closes this connection";
             let handler = Box::pin(routes::answer(stage, &hosts, request.ok_or(closing)?.map(Body::new)));
-            let answer = call.account().while_open(handler).await.ok_or(closing)?;
+            let mut answer = call.account().while_open(handler).await.ok_or(closing)?;
             drop(under_way);
-            transport.answered(answer.headers());
+            memory::count_head(answer.headers_mut(), call.account());
             Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
         }
     });
