@@ -104,7 +104,9 @@ methods!(
 );
 
 impl Method {
-    pub fn named(name: &str) -> Option<Method> {
+    /// The method of `log.v1` at this path, `/SERVICE/METHOD`.
+    pub fn at(path: &str) -> Option<Method> {
+        let (_, name) = path.strip_prefix("/log.v1.")?.split_once('/')?;
         GRPC_METHODS.iter().copied().find(|method| method.name() == name)
     }
 

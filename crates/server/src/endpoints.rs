@@ -66,13 +66,13 @@ impl Endpoints {
             // The node has begun to serve since the call arrived: the client tries again.
             Stage::Serving(_) => ApiError::NoLeader.into(),
         };
-        let services = add(self.guarded()).refuse_others(Arc::new(refusal));
+        let services = add(self.guarded(None)).refuse_others(Arc::new(refusal));
         self.services.send(crate::add_standard(services, None, self.healthy.subscribe()));
     }
 
-    fn guarded(&self) -> Services {
+    fn guarded(&self, service: Option<Service>) -> Services {
         Services::new()
-            .guarded_by(guard(self.acl.clone()))
+            .guarded_by(guard(self.acl.clone(), service))
             .with_single_requests(|path| path.starts_with("/log.v1.") && path != "/log.v1.Log/ProduceStream")
             .without_memory(|error| ApiError::NotReady { what: error.to_string() }.into())
     }
@@ -90,8 +90,8 @@ impl Endpoints {
 
     /// From now on, serves the log and the services that `add` adds.
     pub fn open(self, service: Service, add: impl FnOnce(Services) -> Services) {
-        let serves =
-            crate::add_log(add(self.guarded()), service.clone()).with_kafka(crate::kafka::server(service.clone()));
+        let serves = crate::add_log(add(self.guarded(Some(service.clone()))), service.clone())
+            .with_kafka(crate::kafka::server(service.clone()));
         let Endpoints { stage, services, healthy, .. } = self;
         services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
         crate::spawn_health(service.clone(), healthy);

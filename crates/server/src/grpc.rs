@@ -37,8 +37,7 @@ pub fn add_log(services: Services, service: Service) -> Services {
     #[cfg(not(madsim))]
     let log = crate::only_writes_large::OnlyWritesLarge(log);
     let undecodable = move |path: &str| {
-        let name = path.rsplit('/').next().unwrap_or_default();
-        if let Some(method) = Method::named(name) {
+        if let Some(method) = Method::at(path) {
             service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
         }
     };

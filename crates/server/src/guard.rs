@@ -1,5 +1,7 @@
 //! Checks callers against the access control list: before their request is read, and before they get the node.
 
+use crate::call::Method;
+use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{ANY_TOPIC, Acl, Action, CLUSTER, Identity};
 use seedlog_raft::{Monitor, Node};
@@ -49,9 +51,16 @@ fn shown(address: Option<std::net::SocketAddr>) -> String {
 
 /// Decides before the request of a call is read. Only nodes may call the services of nodes: the CA of the nodes has
 /// signed their certificates, and the access control list allows them the action `peer`. A caller who may do nothing
-/// with any topic cannot make the node read records.
-pub fn guard(acl: Option<Acl>) -> Guard {
-    Arc::new(move |path, caller| rank(acl.as_ref(), path, caller))
+/// with any topic cannot make the node read records. `service` counts and logs the refused calls of clients.
+pub fn guard(acl: Option<Acl>, service: Option<Service>) -> Guard {
+    Arc::new(move |path, caller| {
+        rank(acl.as_ref(), path, caller).inspect_err(|_| {
+            if let Some((service, method)) = service.as_ref().zip(Method::at(path)) {
+                let refused = ApiError::PermissionDenied { what: String::new() };
+                service.called_by(Some(caller)).begin_call(method, |_| None).end(Some(&refused));
+            }
+        })
+    })
 }
 
 /// The rank that a call of the method at `path` gives its connection.

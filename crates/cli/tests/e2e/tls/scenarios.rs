@@ -1,7 +1,7 @@
 //! The scenarios of the book's server test, at each node of a cluster.
 
-use super::Certs;
 use super::requests::{consume, produce};
+use super::{Certs, Secured};
 use crate::cluster::Cluster;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_client::Dialer;
@@ -49,4 +49,13 @@ async fn root_produces_and_consumes_and_nobody_else_does() {
         let refused = without.consume(consume(first)).await.unwrap_err();
         assert_eq!(refused.code(), Code::Unavailable, "{refused:?}");
     }
+}
+
+#[tokio::test]
+async fn a_call_that_is_refused_before_its_request_is_read_is_counted() {
+    let Secured { node, certs, .. } = &Secured::start(|_| {});
+    let mut nobody = LogClient::new(certs.dialer("nobody-client").channel(&node.rpc).unwrap());
+    assert_eq!(nobody.produce(produce("a")).await.unwrap_err().code(), Code::PermissionDenied);
+    let metrics = node.curl("GET", "/metrics", "").body;
+    assert!(metrics.contains(r#"{method="Produce",code="PERMISSION_DENIED"} 1"#), "{metrics}");
 }
