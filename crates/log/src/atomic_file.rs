@@ -26,8 +26,8 @@ pub fn replace_bytes(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<(
         disk.remove(&temporary)?;
     }
     let file = disk.open(&temporary, OpenMode::CreateNew)?;
-    file.write_all_at(bytes, 0)?;
-    file.sync_data()?;
+    // A part of the file would only take space on a disk that may be full.
+    file.write_all_at(bytes, 0).and_then(|()| file.sync_data()).inspect_err(|_| drop(disk.remove(&temporary)))?;
     disk.rename(&temporary, path)?;
     disk.sync_dir(path.parent().unwrap_or(Path::new("/")))
 }

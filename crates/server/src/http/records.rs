@@ -125,7 +125,7 @@ fn is_zero(kind: &u32) -> bool {
 }
 
 /// JSON needs six bytes for a control character other than a tab or the end of a line. A record with more of them is
-/// shown as base64, so that no answer is much more than twice as large as its records.
+/// shown as base64, so that the JSON of a large record is not six times as long as the record.
 const CONTROLS_MAX: usize = 64 << 10;
 
 fn has_many_controls(record: &Record) -> bool {
