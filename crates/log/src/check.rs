@@ -3,6 +3,7 @@
 
 use crate::error::{Damage, OpenError};
 use crate::purge::Start;
+use crate::repair::stopped_at;
 use crate::segment::files::{StoreStart, no_longer_readable, read_state, read_store_start};
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{Scan, read_store, scan};
@@ -251,11 +252,13 @@ impl LogFiles {
         let tail = last.scanned.as_ref().expect("the last segment is always scanned");
         let store = path(dir, last.info.first_index, "store");
         let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
-        if committed >= Some(tail.after.next_index()) {
+        let lacks_committed = committed >= Some(tail.after.next_index());
+        if lacks_committed || stopped_at::read(disk, dir) > tail.after.next_index() {
+            let what = if lacks_committed { "committed entries are missing" } else { "the log was longer at its stop" };
             return Err(OpenError::Damaged(Damage {
                 file: store,
                 position: tail.end,
-                what: tail.bad.as_ref().map_or("committed entries are missing", |bad| bad.what),
+                what: tail.bad.as_ref().map_or(what, |bad| bad.what),
                 first_index: tail.after.next_index(),
                 next_index: None,
             }));

@@ -273,6 +273,34 @@ fn the_segment_before_proves_the_loss_of_the_newest_segments_with_all_their_file
 }
 
 #[test]
+fn a_log_that_is_shorter_than_at_its_stop_has_lost_its_end() {
+    for is_zeroed in [false, true] {
+        let disk = SimDisk::new(1);
+        let mut opened = reopen(&disk, &Config::default()).unwrap();
+        append(&mut opened, &["kept", "first lost", "second lost"]);
+        opened.writer.seal().unwrap();
+        opened.writer.note_stop().unwrap();
+        drop(opened);
+        let store = stores(&disk).pop().unwrap();
+        let file = disk.open(&store, OpenMode::ReadWrite).unwrap();
+        let length = file.len().unwrap();
+        file.set_len(position_of(&disk, &store, "first lost")).unwrap();
+        if is_zeroed {
+            file.set_len(length).unwrap();
+        }
+        assert!(matches!(reopen(&disk, &Config::default()), Err(OpenError::Damaged(_))));
+        assert!(!verify(&disk, &dir()).unwrap().is_sound());
+
+        let report = seedlog_log::diagnose(&disk, &dir(), &Config::default()).unwrap();
+        assert!(report.damaged && report.end_lost, "{report:?}");
+        let plan = seedlog_log::RepairPlan { end: Some(report.end), end_lost: true, ..Default::default() };
+        seedlog_log::repair(&disk, &dir(), &Config::default(), &plan).unwrap();
+        assert_eq!(values(&reopen(&disk, &Config::default()).unwrap()), ["kept"]);
+        assert!(!disk.exists(&dir().join("stopped_at")).unwrap());
+    }
+}
+
+#[test]
 fn any_file_that_is_left_of_a_lost_segment_proves_the_loss() {
     // A node whose newest store and state were lost gave the offsets of acknowledged records to new ones.
     for left in ["state", "index"] {

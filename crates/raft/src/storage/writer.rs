@@ -153,6 +153,11 @@ impl Writer {
                     if self.log().unsealed() {
                         self.write(seedlog_log::Writer::seal).await;
                     }
+                    if self.failed.is_none()
+                        && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
+                    {
+                        tracing::warn!(%error, "cannot note where the log ends; the next start is as after a crash");
+                    }
                     self.removal.finish().await;
                     return drop(done);
                 }
