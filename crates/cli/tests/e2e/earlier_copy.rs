@@ -2,6 +2,7 @@
 
 use crate::cluster::free_ports;
 use crate::node::{Node, SOON, must, run, text};
+use crate::tail::Events;
 use futures_util::future::join;
 use seedlog_client::{Cluster, ConsumerOptions, Error, Start, TailError};
 use seedlog_runtime::clock;
@@ -108,4 +109,47 @@ fn a_backup_that_ends_with_a_blank_entry_does_not_continue_in_another_history() 
         text(&output.stderr)
     });
     assert!(second.contains("has lost committed entries"), "{second}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
+    let port = free_ports().0.to_string();
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    assert_eq!(start(&data).terminate(), Some(0));
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    let node = start(&data);
+    must(&["produce", "--addr", &node.rpc], b"old\n");
+    must(&["topic", "trim", "default", "1", "--yes", "--addr", &node.rpc], b"");
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let (mut one, mut all) = (cluster.tail(Start::Earliest), cluster.topic_tail(Start::Earliest));
+    assert!(clock::timeout(Duration::from_secs(2), join(one.next(), all.next())).await.is_err());
+    let last_event = Events::open(&node, "", "").line().replace("id:", "Last-Event-ID:");
+    node.kill();
+
+    let node = start(&copy);
+    must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
+    let lost = Some(Error::OtherHistory { offset: 0 });
+    assert_eq!(one.next().await.err(), lost);
+    assert_eq!(all.next().await.err().map(|failed| failed.error), lost);
+    let head = format!("GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}\r\nConnection: close");
+    assert_eq!(node.http(format!("{head}\r\n\r\n").as_bytes()).status, 412);
+}
+
+#[test]
+fn a_log_that_was_cut_after_a_clean_stop_is_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("groups/0/00000000000000000000.store");
+    let mut node = Node::start(dir.path());
+    must(&["produce", "--addr", &node.rpc], b"acknowledged\n");
+    assert_eq!(node.terminate(), Some(0));
+    let bytes = std::fs::read(&store).unwrap();
+    let record = bytes.windows(12).position(|bytes| bytes == b"acknowledged").unwrap();
+    std::fs::write(&store, &bytes[..record]).unwrap();
+    let verified = run(&["node", "verify", dir.path().to_str().unwrap()], b"");
+    assert!(!verified.status.success(), "{verified:?}");
+    // Without the mark, the cut looks like a write that a power loss interrupted.
+    std::fs::remove_file(store.with_file_name("stopped_at")).unwrap();
+    must(&["node", "verify", dir.path().to_str().unwrap()], b"");
 }

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::Instant;
 
 /// Returns the lines of the events as they arrive.
-struct Events {
+pub struct Events {
     lines: BufReader<Chunks>,
 }
 
@@ -44,7 +44,7 @@ struct Event {
 }
 
 impl Events {
-    fn open(node: &Node, query: &str, header: &str) -> Events {
+    pub fn open(node: &Node, query: &str, header: &str) -> Events {
         let mut socket = TcpStream::connect(&node.http).unwrap();
         socket.set_read_timeout(Some(SOON)).unwrap();
         write!(socket, "GET /v1/topics/default/tail?{query} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n").unwrap();
@@ -56,7 +56,7 @@ impl Events {
         Events { lines: BufReader::new(Chunks { socket, left: 0 }) }
     }
 
-    fn line(&mut self) -> String {
+    pub fn line(&mut self) -> String {
         let mut line = String::new();
         assert!(self.lines.read_line(&mut line).unwrap() > 0, "it has ended");
         line.trim_end().to_owned()

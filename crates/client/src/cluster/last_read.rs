@@ -17,8 +17,8 @@ pub(super) const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LastRead {
     pub offset: u64,
-    pub term: u64,
-    pub fingerprint: u32,
+    /// The term and the fingerprint. `None` if the record was trimmed before the tail began.
+    pub content: Option<(u64, u32)>,
     /// Tells which of two records of different partitions is newer.
     pub append_time_ms: i64,
 }
@@ -26,7 +26,7 @@ pub(crate) struct LastRead {
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
         let Record { offset, term, append_time_ms, .. } = *record;
-        LastRead { offset, term, fingerprint: fingerprint(record), append_time_ms }
+        LastRead { offset, content: Some((term, fingerprint(record))), append_time_ms }
     }
 
     /// `None` if the batch does not decode, which its reader reports.
@@ -37,17 +37,28 @@ impl LastRead {
 
     /// The record before a tail's first one. `None` if there is none, or if the node does not give it now.
     pub async fn before(start: Start, client: &Client) -> Option<LastRead> {
-        let read = clock::timeout(BEFORE_WAITS_MAX, client.consume(start.offset()?.checked_sub(1)?)).await;
-        Some(LastRead::of(&read.ok()?.ok()?))
+        let offset = start.offset()?.checked_sub(1)?;
+        match clock::timeout(BEFORE_WAITS_MAX, client.consume(offset)).await.ok()? {
+            Ok(record) => Some(LastRead::of(&record)),
+            Err(error) => {
+                (offset < error.out_of_range()?.start).then_some(LastRead { offset, content: None, append_time_ms: 0 })
+            }
+        }
     }
 
     /// Reads the record again. A trimmed record cannot be compared, and passes.
     ///
     /// # Errors
-    /// [`Error::OtherHistory`] if the node has another record there, or if the partition ends earlier.
+    /// [`Error::OtherHistory`] if the node has another record there or a record that was trimmed, or if the partition
+    /// ends earlier.
     pub async fn check(self, client: &Client) -> Result<(), Error> {
         let is_same = match client.consume(self.offset).await {
-            Ok(record) => (record.term, fingerprint(&record)) == (self.term, self.fingerprint),
+            Ok(record) if self.content.is_some() => LastRead::of(&record).content == self.content,
+            // The node may not have applied the trim yet. A read past the end makes it catch up with the leader.
+            Ok(_) => match client.consume(u64::MAX).await {
+                Ok(_) => return Err(Error::BadAnswer { what: "a record past the end" }),
+                Err(error) => self.offset < error.out_of_range().ok_or(error)?.start,
+            },
             Err(error) => match error.out_of_range().ok_or(error)? {
                 kept if kept.contains(&self.offset) => {
                     return Err(Error::BadAnswer { what: "no record at a valid offset" });

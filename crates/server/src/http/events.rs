@@ -3,6 +3,7 @@
 //! the last record it received. It gets an error from another cluster, from a new topic with the same name, and from a
 //! partition that has lost this record. A tail that must wait for its first record sends an id without data, so that a
 //! client that reconnects early misses no record. It is the id of the record before, or `OFFSET@CLUSTER/TOPIC_ID/next`.
+//! If the record before was trimmed, its id has `trimmed` as its checksum.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
@@ -27,6 +28,8 @@ use std::time::Duration;
 
 /// Stands for the checksum in the id of a record that the client has not received yet.
 const NEXT: &str = "next";
+/// Stands for the checksum in the id of a record that was trimmed before the tail began.
+const TRIMMED: &str = "trimmed";
 /// A read waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
 const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
@@ -46,8 +49,8 @@ pub async fn tail(
     let as_text = query.values_as_text()?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
     let seen = last_event_id(headers)?;
-    if let Some(Seen { offset, cluster, topic_id, fingerprint }) = &seen {
-        let offset = offset + u64::from(fingerprint.is_some());
+    if let Some(Seen { offset, cluster, topic_id, record }) = &seen {
+        let offset = offset + u64::from(*record != Known::Next);
         service = service.expecting(Some(cluster));
         request = ConsumeRequest { start: Start::Offset.into(), offset, topic_id: Some(*topic_id), ..request };
     }
@@ -86,6 +89,9 @@ async fn place(reader: &Reader, cluster: &str, offset: u64) -> Event {
     };
     Event::default().id(match clock::timeout(BEFORE_WAITS_MAX, before).await {
         Ok(Some(record)) => id(&record, cluster, reader.topic_id),
+        _ if (1..=reader.partition.range().0).contains(&offset) => {
+            format!("{}@{cluster}/{}/{TRIMMED}", offset - 1, reader.topic_id)
+        }
         _ => format!("{offset}@{cluster}/{}/{NEXT}", reader.topic_id),
     })
 }
@@ -115,18 +121,31 @@ pub(super) struct Seen {
     pub offset: u64,
     cluster: String,
     topic_id: u32,
-    /// `None` if the client waits for the record.
-    fingerprint: Option<u32>,
+    record: Known,
+}
+
+/// What a client knows about the record of its last event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Known {
+    Fingerprint(u32),
+    Trimmed,
+    /// The client waits for the record.
+    Next,
 }
 
 impl Seen {
     /// A data directory that went back to an earlier copy gives the same offsets to other records. A trimmed record cannot
     /// be compared, and passes.
     async fn check(&self, reader: &Reader) -> Result<(), Failure> {
-        let Some(seen) = self.fingerprint else { return Ok(()) };
-        let is_same = match reader.consume(ConsumeRequest { offset: self.offset, ..ConsumeRequest::default() }).await {
-            Ok(found) => found.record.is_some_and(|record| fingerprint(&record) == seen),
-            Err(ApiError::OffsetOutOfRange { asked, first, .. }) => asked < first,
+        let offset = match self.record {
+            Known::Next => return Ok(()),
+            // This node may not have applied the trim yet. A read past the end makes it catch up with the leader.
+            Known::Trimmed if self.offset >= reader.partition.range().0 => u64::MAX,
+            Known::Trimmed | Known::Fingerprint(_) => self.offset,
+        };
+        let is_same = match reader.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await {
+            Ok(found) => found.record.is_some_and(|record| Known::Fingerprint(fingerprint(&record)) == self.record),
+            Err(ApiError::OffsetOutOfRange { first, .. }) => self.offset < first,
             Err(error) => return Err(error.into()),
         };
         if is_same { Ok(()) } else { Err(Failure::OtherHistory { offset: self.offset }) }
@@ -141,11 +160,13 @@ pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<Seen>, Failure
     let (offset, rest) = given.split_once('@').unwrap_or_default();
     let (cluster, rest) = rest.split_once('/').unwrap_or_default();
     let (topic_id, last) = rest.split_once('/').unwrap_or_default();
-    let fingerprint = if last == NEXT { Some(None) } else { number(last).map(Some) };
-    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(fingerprint)) {
-        Some((offset, (topic_id, fingerprint))) => {
-            Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, fingerprint }))
-        }
+    let record = match last {
+        NEXT => Some(Known::Next),
+        TRIMMED => Some(Known::Trimmed),
+        _ => number(last).map(Known::Fingerprint),
+    };
+    match number::<u64>(offset).filter(|seen| *seen <= max).zip(number(topic_id).zip(record)) {
+        Some((offset, (topic_id, record))) => Ok(Some(Seen { offset, cluster: cluster.to_owned(), topic_id, record })),
         None => Err(Failure::LastEventId { given, max }),
     }
 }
@@ -164,7 +185,7 @@ mod tests {
         };
         assert_eq!(last_event_id(&HeaderMap::new()).ok(), Some(None));
         assert_eq!(parsed(b"").ok(), Some(None));
-        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, fingerprint: Some(9) };
+        let last = Seen { offset: u64::MAX - 1, cluster: "c".to_owned(), topic_id: 7, record: Known::Fingerprint(9) };
         assert_eq!(parsed(b"18446744073709551614@c/7/9").ok(), Some(Some(last)));
         for bad in [&b"18446744073709551615@c/7/9"[..], b"-1@c/7/9", b"+1@c/7/9", b"one@c/7/9", b"1", b"1@c/7", b"\xff"]
         {
