@@ -3,7 +3,7 @@
 use crate::cluster::free_ports;
 use crate::node::{Node, SOON, must, run, text};
 use crate::tail::Events;
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, ConsumerOptions, Error, Start, TailError};
 use seedlog_runtime::clock;
 use std::process::Command;
@@ -152,4 +152,43 @@ fn a_log_that_was_cut_after_a_clean_stop_is_damaged() {
     // Without the mark, the cut looks like a write that a power loss interrupted.
     std::fs::remove_file(store.with_file_name("stopped_at")).unwrap();
     must(&["node", "verify", dir.path().to_str().unwrap()], b"");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tail_of_many_partitions_notices_another_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
+    let port = free_ports().0.to_string();
+    let rpc = format!("127.0.0.1:{port}");
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let produce = |topic, lines: &[u8]| must(&["produce", "-t", topic, "-p", "0", "--addr", &rpc], lines);
+    // The topic, where its tail starts, and its records in the other history.
+    let cases = [
+        ("trimmed", Start::Earliest, &b"new\nnew\n"[..]),
+        ("longer", Start::Latest, b"new\nnew\n"),
+        ("equal", Start::Latest, b"new\n"),
+    ];
+    let mut node = start(&data);
+    for (topic, ..) in cases {
+        must(&["topic", "create", topic, "--partitions", "17", "--addr", &rpc], b"");
+    }
+    assert_eq!(node.terminate(), Some(0));
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    let mut node = start(&copy);
+    cases.iter().for_each(|(topic, _, lines)| drop(produce(topic, lines)));
+    assert_eq!(node.terminate(), Some(0));
+
+    let node = start(&data);
+    cases.iter().for_each(|(topic, ..)| drop(produce(topic, b"old\n")));
+    must(&["topic", "trim", "trimmed", "1", "-p", "0", "--yes", "--addr", &rpc], b"");
+    let cluster = Cluster::connect([&rpc]).unwrap();
+    let mut tails = cases.map(|(topic, start, _)| cluster.topic(topic).topic_tail(start));
+    assert!(clock::timeout(Duration::from_secs(2), join_all(tails.iter_mut().map(|it| it.next()))).await.is_err());
+    node.kill();
+
+    let _node = start(&copy);
+    for tail in &mut tails {
+        let ended = clock::timeout(SOON, tail.next()).await.unwrap();
+        assert_eq!(ended, Err(TailError { partition: Some(0), error: Error::OtherHistory { offset: 0 } }));
+    }
 }

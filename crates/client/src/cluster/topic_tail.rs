@@ -72,8 +72,9 @@ struct Place {
     read_from: Start,
     /// No record to read is before this offset. `None`: only a read can tell.
     read_to: Option<u64>,
-    /// The end of the partition in the last description.
+    /// The end of the partition in the last description, and the append time of its last record.
     end: u64,
+    last_time_ms: i64,
     /// The partition is in `due` or in `reads`.
     is_planned: bool,
     /// The last record that was read. If there is none, a read sets the record before `read_from`.
@@ -91,6 +92,7 @@ impl Place {
             read_from: start,
             read_to,
             end: 0,
+            last_time_ms: 0,
             is_planned: false,
             last: Arc::default(),
             answered: None,
@@ -293,22 +295,23 @@ impl TopicTail {
                 continue;
             }
             let end = partition.next_offset;
+            // Only a read finds the record before the end, by which the tail notices another history.
+            let at_end = Place::at(Start::Offset(end), (end == 0).then_some(end));
             let new = match self.start {
-                Start::Latest => Place::at(Start::Offset(end), Some(end)),
+                Start::Latest => at_end,
                 // Records that are appended and trimmed before the next read must not go unnoticed.
-                Start::Earliest | Start::Time(_) if partition.first_offset == end => {
-                    Place::at(Start::Offset(end), Some(end))
-                }
-                Start::Time(ms) if partition.last_time_ms < ms => Place::at(Start::Offset(end), Some(end)),
-                Start::Offset(offset) => Place::at(self.start, (offset == end).then_some(end)),
+                Start::Earliest | Start::Time(_) if partition.first_offset == end => at_end,
+                Start::Time(ms) if partition.last_time_ms < ms => at_end,
+                Start::Offset(offset) if offset == end => at_end,
+                Start::Offset(_) => Place::at(self.start, None),
                 Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
             };
             let place = self.places.entry(number).or_insert(new);
-            if end < place.end {
+            if end < place.end || (end > 0 && end == place.end && partition.last_time_ms != place.last_time_ms) {
                 // The node is behind, or the partition has lost records.
                 place.read_to = None;
             }
-            place.end = end;
+            (place.end, place.last_time_ms) = (end, partition.last_time_ms);
         }
         self.plan_all();
         // All records of a partition that is added later are new.
