@@ -254,7 +254,11 @@ impl LogFiles {
         let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
         let lacks_committed = committed >= Some(tail.after.next_index());
         if lacks_committed || stopped_at::read(disk, dir) > tail.after.next_index() {
-            let what = if lacks_committed { "committed entries are missing" } else { "the log was longer at its stop" };
+            let what = if lacks_committed {
+                "committed entries are missing"
+            } else {
+                "the log is shorter than `stopped_at` says"
+            };
             return Err(OpenError::Damaged(Damage {
                 file: store,
                 position: tail.end,

@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::error::OpenError;
 use crate::purge::{Start, start_after};
 use crate::reader::Reader;
-use crate::repair::{damaged_from, stopped_at};
+use crate::repair::damaged_from;
 use crate::segment::files::{Segment, mark_closed, no_longer_readable, read_state_again, write_state};
 use crate::segment::name::path;
 use crate::segment::scan::{Scan, read_store, scan};
@@ -80,7 +80,6 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
     if first_damaged.is_some() {
         damaged_from::clear(&*disk, dir).map_err(io("remove the file `damaged_from` in"))?;
     }
-    stopped_at::clear(&*disk, dir).map_err(io("remove the file `stopped_at` in"))?;
     Ok(opened)
 }
 

@@ -91,6 +91,7 @@ pub(crate) fn start_after(
     checkpoint: &Checkpoint,
     config: &Config,
 ) -> io::Result<(Segment, PurgedFiles)> {
+    crate::repair::stopped_at::clear(&**disk, dir)?;
     let segments = disk.list(dir)?.into_iter().filter_map(|name| Some((parse_name(&name)?.0, dir.join(name))));
     let (earlier, later): (Vec<_>, Vec<_>) = segments.partition(|(index, _)| *index < checkpoint.next_index());
     for (_, file) in later {

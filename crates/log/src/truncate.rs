@@ -1,6 +1,7 @@
 //! Removes uncommitted entries from the end of the log.
 
 use crate::error::WriteError;
+use crate::repair::stopped_at;
 use crate::segment::files::{Segment, unmark_closed};
 use crate::segment::name::path;
 use crate::writer::{Writer, io_at};
@@ -33,6 +34,7 @@ impl Writer {
         // Check the remaining entries before anything is removed. If this segment is damaged, only the next segment
         // shows where it ends, so the next segment must stay.
         let scan = segments.scan(&info, &segments.checkpoint(&table, last)?, index)?;
+        stopped_at::clear(&*self.disk, &self.dir).map_err(io_at("remove the file `stopped_at` in", &self.dir))?;
         let entries = (index - info.first_index) as u32;
         let _files = segments.lock_files();
         // The index of a closed segment is only as long as needed. Open the segment with a longer one.

@@ -221,5 +221,6 @@ pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> 
 fn atomic_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
     let small = names.iter().filter(|name| parse_name(name).is_none() && !name.ends_with(".tmp"));
-    Ok(small.map(|name| dir.join(name)).collect())
+    // A start does not need this file.
+    Ok(small.filter(|name| *name != crate::repair::stopped_at::NAME).map(|name| dir.join(name)).collect())
 }

@@ -180,10 +180,8 @@ impl SegmentRepair<'_> {
 
 /// Removes the entry at `index` and all later ones. Removes whole segments first, the newest one first.
 fn cut_end(disk: &dyn Disk, dir: &Path, survey: &mut DamageSurvey, index: u64) -> Result<(), OpenError> {
-    if stopped_at::read(disk, dir) > index {
-        let io = |error| OpenError::Io { what: "write the file `stopped_at` in", path: dir.to_owned(), error };
-        stopped_at::write(disk, dir, index).map_err(io)?;
-    }
+    let io = |error| OpenError::Io { what: "remove the file `stopped_at` in", path: dir.to_owned(), error };
+    stopped_at::clear(disk, dir).map_err(io)?;
     let kept = survey.segments.partition_point(|segment| segment.first_index < index).max(1);
     let closed = survey.segments[kept - 1..].iter().map(|segment| segment.first_index);
     let io = |error| OpenError::Io { what: "reopen a segment in", path: dir.to_owned(), error };

@@ -281,6 +281,8 @@ fn a_log_that_is_shorter_than_at_its_stop_has_lost_its_end() {
         opened.writer.seal().unwrap();
         opened.writer.note_stop().unwrap();
         drop(opened);
+        // A start that is interrupted does not write the mark again.
+        drop(reopen(&disk, &Config::default()).unwrap());
         let store = stores(&disk).pop().unwrap();
         let file = disk.open(&store, OpenMode::ReadWrite).unwrap();
         let length = file.len().unwrap();
@@ -298,6 +300,16 @@ fn a_log_that_is_shorter_than_at_its_stop_has_lost_its_end() {
         assert_eq!(values(&reopen(&disk, &Config::default()).unwrap()), ["kept"]);
         assert!(!disk.exists(&dir().join("stopped_at")).unwrap());
     }
+}
+
+#[test]
+fn a_log_that_is_cut_back_after_a_stop_is_sound() {
+    let (disk, mut opened) = log_of(&["a", "b", "c"]);
+    opened.writer.note_stop().unwrap();
+    opened.writer.truncate_from(1).unwrap();
+    drop(opened);
+    disk.power_loss(1);
+    assert_eq!(values(&reopen(&disk, &tiny()).unwrap()), ["a"]);
 }
 
 #[test]
