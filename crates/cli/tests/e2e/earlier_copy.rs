@@ -192,3 +192,40 @@ async fn a_tail_of_many_partitions_notices_another_history() {
         assert_eq!(ended, Err(TailError { partition: Some(0), error: Error::OtherHistory { offset: 0 } }));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
+    let port = free_ports().0.to_string();
+    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let append = |data_dir: &str, line: &[u8]| {
+        let mut node = start(data_dir);
+        must(&["produce", "--addr", &node.rpc], line);
+        assert_eq!(node.terminate(), Some(0));
+    };
+    append(&data, b"old\n");
+    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    append(&copy, b"new\n");
+    let node = start(&data);
+    let session_timeout = Duration::from_secs(2);
+    let options = ConsumerOptions { start: Start::Latest, session_timeout, ..ConsumerOptions::default() };
+    let mut member = Cluster::connect([&node.rpc]).unwrap().consumer("g", options).await.unwrap();
+    while member.partitions().is_empty() {
+        member.poll(1).await.unwrap();
+    }
+    node.kill();
+    // After the end of its session, the member reads nothing before it has joined again.
+    clock::sleep(session_timeout).await;
+
+    let _node = start(&copy);
+    let first = async {
+        loop {
+            if let Some(record) = member.poll(1).await.unwrap_or_default().pop() {
+                return text(&record.value);
+            }
+            clock::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    assert_eq!(clock::timeout(SOON, first).await.unwrap(), "new");
+}

@@ -91,9 +91,11 @@ impl Member {
                         // A consumer that no longer polls must not get partitions again.
                         revoke(&self.changes, owned).await;
                     }
-                    shared
-                        .progress
-                        .send_modify(|progress| (progress.member_id, progress.partitions) = Default::default());
+                    shared.progress.send_modify(|progress| {
+                        let owned = std::mem::take(&mut progress.partitions);
+                        progress.reached.extend(owned.into_iter().map(|(number, at)| (number, at.processed)));
+                        progress.member_id.clear();
+                    });
                 }
                 Setback::Failed(error) => self.pause_after(error).await?,
             }
@@ -186,7 +188,9 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     if added.is_empty() {
         // A member without partitions reads nothing, so only this call notices that the topic is gone.
         if shared.progress.borrow().partitions.is_empty() {
-            shared.cluster.committed(&shared.group).await?;
+            let partitions = shared.cluster.committed(&shared.group).await?.partitions;
+            let committed = partitions.iter().filter_map(|found| Some((found.partition, found.offset?)));
+            shared.progress.send_modify(|progress| progress.reached.extend(committed));
         }
         return Ok(Vec::new());
     }
@@ -198,8 +202,11 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     }
     let is_new = partitions.iter().all(|found| found.offset.is_none());
     let start = if is_new { start } else { Start::Earliest };
+    let mut reached = shared.progress.borrow().reached.clone();
+    let has_lost_offsets = start != Start::Earliest && !reached.is_empty();
     for GroupPartition { partition, offset: committed, first_offset, next_offset, .. } in partitions {
         let processed = match committed.map_or(start, Start::Offset) {
+            _ if has_lost_offsets => reached.get(&partition).copied().unwrap_or(first_offset),
             Start::Offset(offset) if committed.is_some() => offset,
             Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
             Start::Earliest => first_offset,
@@ -213,6 +220,7 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
                 }
             }
         };
+        reached.insert(partition, processed);
         if added.binary_search(&partition).is_ok() {
             if !is_new && committed.is_none() && first_offset > 0 {
                 tracing::warn!(
@@ -226,6 +234,9 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
             others.push((partition, processed));
         }
     }
-    shared.progress.send_modify(|progress| progress.partitions.extend(positions));
+    shared.progress.send_modify(|progress| {
+        progress.partitions.extend(positions);
+        progress.reached = reached;
+    });
     shared.commit_with(others).await.1.map(|()| starts)
 }

@@ -31,6 +31,9 @@ pub struct Progress {
     /// The newest record that the member has seen, and its partition. In a history without this record, the member's
     /// offsets would skip other records, so it neither commits nor takes partitions there.
     pub newest: Option<(u32, LastRead)>,
+    /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires while
+    /// the member is cut off, the member goes on from here. A second use of its start would skip records.
+    pub reached: BTreeMap<u32, u64>,
 }
 
 /// Each offset is that of the next record.
