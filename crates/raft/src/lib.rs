@@ -52,6 +52,7 @@ mod read;
 mod ready;
 mod relocation;
 mod repair;
+mod responder;
 mod retention;
 mod rt;
 mod settings;

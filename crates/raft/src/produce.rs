@@ -10,12 +10,12 @@ use crate::node::Node;
 use crate::partition::Partition;
 use crate::peer::Applied;
 use crate::peer::budget::payload_bytes_max;
+use crate::responder::Responder;
 use crate::stop::StopReason;
 use crate::storage::disk_space::Full;
 use crate::storage::reserved::Reserved;
 use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, may_use_reserve};
 use openraft::errors::ClientWriteError;
-use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
@@ -228,7 +228,7 @@ impl Node {
         &self,
         command: bool,
         payload: CheckedBytes,
-        memory: OwnedSemaphorePermit,
+        mut memory: OwnedSemaphorePermit,
     ) -> Result<Pending, ProduceError> {
         let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
         let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| ProduceError::DiskFull {
@@ -250,7 +250,7 @@ impl Node {
             Some(self.disk_space().reserve(bytes).await.inspect_err(count).map_err(full)?)
         };
         self.check_running()?;
-        let (responder, answer) = OneshotResponder::new_pair();
+        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES));
         let reserved = Reserved::new(Some(memory), disk_space);
         let proposal = Proposal { command, time_ms: self.append_time_ms(), payload, reserved: reserved.clone() };
         match self.raft().client_write_ff(proposal, Some(responder)).await {

@@ -24,7 +24,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Payload = openraft::EntryPayload<Proposal, u64, Peer>;
     type Entry = openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Rt;
-    type Responder<T: Send + 'static> = openraft::impls::OneshotResponder<Self, T>;
+    type Responder<T: Send + 'static> = crate::responder::Responder<T>;
     type Batch<T: Send + 'static> = openraft::impls::InlineBatch<T>;
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }

@@ -177,6 +177,20 @@ async fn without_a_majority_nothing_is_written_and_no_miss_is_answered() {
 }
 
 #[tokio::test]
+async fn an_uncommitted_entry_keeps_some_memory_after_its_caller_has_gone() {
+    // The leader takes entries for some heartbeats after it has lost its majority.
+    let heartbeat = Duration::from_millis(500);
+    let first = start(Config { heartbeat, ..config("node-0", &[]) }).await;
+    let second = start(Config { heartbeat, ..config("node-1", &[&first]) }).await;
+    until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
+    second.shutdown().await;
+    drop(first.node().default_partition().propose(vec![vec![0; 9_000].into()]).await.unwrap());
+    until("the entry is on the disk", || first.node().monitor().in_flight_bytes() < 9_000).await;
+    assert!(first.node().monitor().in_flight_bytes() > 0);
+    first.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_node_told_to_begin_joins_instead_if_there_is_a_cluster() {
     let first = start(config("node-0", &[])).await;
     let told_both = Config { bootstrap: true, ..config("node-1", &[&first]) };

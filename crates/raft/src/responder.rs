@@ -1,0 +1,27 @@
+//! [`Responder`]: passes the outcome of an entry to its caller. openraft keeps it until the entry is applied or discarded,
+//! also if the caller has gone.
+
+use crate::types::TypeConfig;
+use openraft::impls::OneshotResponder;
+use openraft::type_config::alias::OneshotReceiverOf;
+use tokio::sync::OwnedSemaphorePermit;
+
+pub struct Responder<T: Send + 'static> {
+    sender: OneshotResponder<TypeConfig, T>,
+    /// Without it, callers that hang up could make a leader that cannot commit keep any number of responders.
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+impl<T: Send + 'static> Responder<T> {
+    /// `memory` is the part of the entry's memory that stays reserved until the outcome is known.
+    pub(crate) fn new_pair(memory: Option<OwnedSemaphorePermit>) -> (Responder<T>, OneshotReceiverOf<TypeConfig, T>) {
+        let (sender, receiver) = OneshotResponder::new_pair();
+        (Responder { sender, _memory: memory }, receiver)
+    }
+}
+
+impl<T: Send + 'static> openraft::raft::responder::Responder<TypeConfig, T> for Responder<T> {
+    fn on_complete(self, outcome: T) {
+        self.sender.on_complete(outcome);
+    }
+}
