@@ -8,7 +8,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 pub struct Responder<T: Send + 'static> {
     sender: OneshotResponder<TypeConfig, T>,
-    /// Without it, callers that hang up could make a leader that cannot commit keep any number of responders.
+    /// The permit limits the number of responders that a leader keeps while it cannot commit.
     _memory: Option<OwnedSemaphorePermit>,
 }
 

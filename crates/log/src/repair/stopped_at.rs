@@ -1,7 +1,7 @@
 //! The file `stopped_at`: the index after the last entry at the last clean stop. The file stays until the log is cut
 //! back, because a start may be interrupted before the node can write it again.
 //!
-//! Without it, a start cannot tell a store that was cut short, or whose end became zeros, from a shorter log.
+//! Without the file, a start cannot tell a store that was cut short, or whose end became zeros, from a shorter log.
 
 use crate::atomic_file;
 use crate::writer::Writer;
@@ -22,7 +22,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> u64 {
     body.and_then(|body| body.try_into().ok()).map_or(0, u64::from_le_bytes)
 }
 
-/// Must come before each change that makes the log shorter.
+/// Removes the file. The caller must do this before each change that makes the log shorter.
 pub(crate) fn clear(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     let path = stopped_at_path(dir);
     if disk.exists(&path)? { disk.remove(&path).and_then(|()| disk.sync_dir(dir)) } else { Ok(()) }
