@@ -12,7 +12,7 @@ use crate::peer::stuck::Stuck;
 use crate::storage::disk_space::room_to_free;
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::{RaftMetrics, ServerState};
+use openraft::{Instant as _, RaftMetrics, ServerState};
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::{clock, select};
 use std::cmp::Reverse;
@@ -47,7 +47,8 @@ pub enum Unready {
     /// The follower can neither forward writes nor confirm reads.
     #[error("this node hears the leader, but its own calls do not reach the leader")]
     LeaderUnreachable,
-    /// The names of the members that take no entries. They include this node, or the other voters are no majority.
+    /// The names of the members that take no entries, or take them too late. They include this node, or the other voters
+    /// are no majority.
     #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
     ReplicationStuck { stuck: Vec<String> },
     /// The node has reached a majority and heard no leader for longer than an election takes.
@@ -291,6 +292,19 @@ impl Monitor {
         })
     }
 
+    /// The voters that answer this leader, but so late that its lease has ended: openraft accepts entries only while a
+    /// majority has answered a request that is younger than the patience. Empty if the other voters are a majority.
+    fn answering_late(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+        let Some(answered) = seen.heartbeat.as_ref().filter(|_| seen.state == ServerState::Leader) else {
+            return BTreeSet::new();
+        };
+        let sent = |voter: &u64| answered.get(voter).copied().flatten();
+        let is_late = |voter: &u64| sent(voter).is_none_or(|sent| sent.elapsed() >= self.node.config().patience());
+        let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
+        let late: BTreeSet<u64> = others.filter(is_late).collect();
+        if is_majority_without(seen, &late) { BTreeSet::new() } else { &late - &self.silent_voters(seen) }
+    }
+
     /// The members that take no entries of this leader: the `stuck` followers and all nodes with a stalled disk. Also the
     /// silent voters, if the majority is lost only with them.
     fn taking_no_entries(&self, seen: &RaftMetrics<TypeConfig>, mut stuck: BTreeSet<u64>) -> BTreeSet<u64> {
@@ -370,7 +384,8 @@ async fn update(node: &Node, stuck: &mut Stuck) -> bool {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
         let leads = seen.state == ServerState::Leader;
-        let stuck = node.monitor().taking_no_entries(&seen, stuck.update(node.monitor().lagging(&seen)));
+        let late = stuck.late(node.monitor().answering_late(&seen), node.config().patience());
+        let stuck = node.monitor().taking_no_entries(&seen, &late | &stuck.update(node.monitor().lagging(&seen)));
         contact.set_hints(match leads {
             true => LeaderHints {
                 missing: node.monitor().missing_voters(&seen),

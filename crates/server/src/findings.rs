@@ -64,9 +64,10 @@ fn unready(why: &Unready) -> Finding {
         Unready::LeaderSilent { .. } => {
             (Certainty::Certain, "check that the other nodes reach this node's gRPC port, and that one of them leads")
         }
-        Unready::ReplicationStuck { .. } => {
-            (Certainty::Certain, "check the disks of these nodes, and that large packets pass between the nodes (MTU)")
-        }
+        Unready::ReplicationStuck { .. } => (
+            Certainty::Certain,
+            "check the disks of these nodes, and that the network is not congested and passes large packets (MTU)",
+        ),
         Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
         Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
         Unready::NoLeader | Unready::CatchingUp => {

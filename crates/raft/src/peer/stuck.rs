@@ -1,24 +1,37 @@
 //! [`Stuck`]: the leader notices followers that answer its heartbeats but take no entries. For example, a network
-//! with a wrong MTU drops only large packets.
+//! with a wrong MTU drops only large packets. It also notices followers that answer too late, as behind a congested link.
 
+use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// With the default heartbeat, 15 s: longer than the largest entry may take on the slowest link.
 const HEARTBEATS_MAX: u32 = 100;
 
-/// For each follower that lags: the last index that it has, and for how many heartbeats it has had no later one.
 #[derive(Default)]
-pub struct Stuck(BTreeMap<u64, (Option<u64>, u32)>);
+pub struct Stuck {
+    /// For each follower that lags: the last index that it has, and for how many heartbeats it has had no later one.
+    lagging: BTreeMap<u64, (Option<u64>, u32)>,
+    /// Since when late answers keep the leader from accepting entries.
+    late_since: Option<Instant>,
+}
 
 impl Stuck {
     /// Call this once for each heartbeat, with the followers that lag and their last indexes. Returns the stuck ones.
     pub fn update(&mut self, lagging: impl Iterator<Item = (u64, Option<u64>)>) -> BTreeSet<u64> {
         let count = |(node_id, matched)| {
-            let unmoved = self.0.get(&node_id).filter(|(before, _)| *before == matched);
+            let unmoved = self.lagging.get(&node_id).filter(|(before, _)| *before == matched);
             (node_id, (matched, unmoved.map_or(0, |(_, count)| count.saturating_add(1))))
         };
-        self.0 = lagging.map(count).collect();
-        self.0.iter().filter(|(_, (_, count))| *count >= HEARTBEATS_MAX).map(|(node_id, _)| *node_id).collect()
+        self.lagging = lagging.map(count).collect();
+        self.lagging.iter().filter(|(_, (_, count))| *count >= HEARTBEATS_MAX).map(|(node_id, _)| *node_id).collect()
+    }
+
+    /// Call this once for each heartbeat, with the voters whose late answers keep the leader from accepting entries.
+    /// Returns them if there have been some for `longest`.
+    pub fn late(&mut self, voters: BTreeSet<u64>, longest: Duration) -> BTreeSet<u64> {
+        self.late_since = (!voters.is_empty()).then(|| self.late_since.unwrap_or_else(clock::now));
+        if self.late_since.is_some_and(|since| since.elapsed() >= longest) { voters } else { BTreeSet::new() }
     }
 }
 

@@ -175,6 +175,10 @@ impl Cluster {
         self.nodes[number].host.drop_large_packets();
     }
 
+    pub fn slow_down(&self, number: usize) {
+        self.nodes[number].host.slow_down();
+    }
+
     pub fn reconnect(&self, number: usize) {
         self.nodes[number].host.reconnect();
     }

@@ -101,6 +101,11 @@ impl Host {
         self.must("iptables -w -A INPUT -p tcp -m length --length 1001:65535 -j DROP");
     }
 
+    /// The host sends 2 Mbit/s from now on.
+    pub fn slow_down(&self) {
+        self.must("tc qdisc add dev eth0 root tbf rate 2mbit burst 16kb latency 100ms");
+    }
+
     pub fn reconnect(&self) {
         self.must("iptables -w -F");
     }

@@ -109,3 +109,26 @@ fn a_follower_that_gets_only_heartbeats_is_not_ready() {
     };
     a_follower_is_not_ready(cut, "entries do not reach");
 }
+
+#[test]
+#[ignore = "makes network namespaces: ci/nightly runs it, as root"]
+fn a_leader_whose_followers_answer_too_late_is_not_ready() {
+    in_a_network(|| {
+        let cluster = Cluster::form();
+        let leader = cluster.leader();
+        cluster.slow_down(leader);
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        // The followers acknowledge these small entries one after the other, so they are never silent.
+        for _ in 0..32 {
+            let address = cluster.address(leader);
+            runtime.spawn(async move {
+                let client = seedlog_client::Client::connect(&address).unwrap();
+                let (mut sender, _results) = client.produce_stream().await.unwrap();
+                let record = seedlog_client::Record { value: vec![0; 1000].into(), ..Default::default() };
+                while sender.send(vec![record.clone()]).await.is_ok() {}
+            });
+        }
+        let is_named = |server: &seedlog_client::Server| server.not_ready.contains("entries do not reach");
+        eventually("it says why", || cluster.servers(leader)?.into_iter().find(is_named));
+    });
+}
