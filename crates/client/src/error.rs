@@ -36,10 +36,10 @@ pub enum Error {
     /// The last try wrote nothing, but an earlier try may have written the records.
     #[error("the records may be in the log: several tries failed, the last one with: {last}")]
     Unsettled { last: Box<Error> },
-    /// The partition has another record at the offset of a tail's last record, or ends before it. The tail continues
-    /// only after a `seek`.
+    /// The partition has another record at the offset of a tail's or a producer's last record, or ends before it. The
+    /// tail continues only after a `seek`. The producer ends.
     #[error(
-        "the partition has lost the record that was read at offset {offset}, so its next records belong to another \
+        "the partition has lost the record that was at offset {offset}, so its next records belong to another \
          history; a data directory may have been replaced with an earlier copy"
     )]
     OtherHistory { offset: u64 },
@@ -59,9 +59,11 @@ impl Error {
     pub fn outcome(&self) -> Outcome {
         match self {
             Error::Server(ApiError::OutcomeUnknown | ApiError::Internal { .. }) => Outcome::Unknown,
-            Error::Server(_) | Error::RequestTooLarge { .. } | Error::StreamEnded | Error::NoServer { .. } => {
-                Outcome::NotWritten
-            }
+            Error::Server(_)
+            | Error::RequestTooLarge { .. }
+            | Error::StreamEnded
+            | Error::NoServer { .. }
+            | Error::OtherHistory { .. } => Outcome::NotWritten,
             Error::Status { code, .. } => match code {
                 // The node returns these codes before it handles the records.
                 Code::InvalidArgument | Code::Unimplemented | Code::PermissionDenied | Code::Unauthenticated => {
@@ -73,7 +75,6 @@ impl Error {
             | Error::Deadline { .. }
             | Error::BadAnswer { .. }
             | Error::StreamBroken { .. }
-            | Error::OtherHistory { .. }
             | Error::Unsettled { .. } => Outcome::Unknown,
         }
     }

@@ -151,6 +151,8 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         _ => FAILED,
     };
     let is_forgotten = matches!(why, Why::Answer(Error::Server(ApiError::ProducerForgotten { .. })));
+    let is_lost = matches!(why, Why::Answer(Error::OtherHistory { .. }));
+    let written = if is_lost { "acknowledged, maybe lost since then:" } else { "acknowledged, in the log:" };
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
         // The node names the record's place in the batch, but the user knows lines.
@@ -162,14 +164,14 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         why => why.to_string(),
     };
     let mut message = format!(
-        "{why}\n  acknowledged, in the log:                  {acked}\n  {refused:43}{not_written}\n  sent and not \
+        "{why}\n  {written:43}{acked}\n  {refused:43}{not_written}\n  sent and not \
          answered, maybe in the log:   {unknown}"
     );
     if !sent_all {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
     }
-    if *resumes && !is_forgotten {
+    if *resumes && !is_forgotten && !is_lost {
         message += "\n  the same command goes on with the lines that are missing";
     } else if let Some(line) = summary.failed_line.filter(|_| summary.has_several_partitions) {
         message += &format!("\n  line {line} is the first that failed; other partitions may have later lines");

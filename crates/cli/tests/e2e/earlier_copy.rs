@@ -4,27 +4,49 @@ use crate::cluster::free_ports;
 use crate::node::{Node, SOON, must, run, text};
 use crate::tail::Events;
 use futures_util::future::{join, join_all};
-use seedlog_client::{Cluster, ConsumerOptions, Error, Start, TailError};
+use seedlog_client::{Cluster, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
 use seedlog_runtime::clock;
 use std::process::Command;
 use std::time::Duration;
 
+/// The data directories `data` and `copy`, whose nodes use one port in turn.
+struct Dirs {
+    dir: tempfile::TempDir,
+    port: String,
+}
+
+impl Dirs {
+    fn new() -> Dirs {
+        Dirs { dir: tempfile::tempdir().unwrap(), port: free_ports().0.to_string() }
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.dir.path().join(name).display().to_string()
+    }
+
+    fn start(&self, name: &str) -> Node {
+        Node::start_with(&["--data-dir", &self.path(name), "--rpc-port", &self.port])
+    }
+
+    fn copy(&self) {
+        assert!(Command::new("cp").args(["-r", &self.path("data"), &self.path("copy")]).status().unwrap().success());
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy, target] = ["data", "copy", "backup"].map(|name| dir.path().join(name).display().to_string());
-    let port = free_ports().0.to_string();
-    let rpc = format!("127.0.0.1:{port}");
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let dirs = Dirs::new();
+    let target = dirs.path("backup");
+    let rpc = format!("127.0.0.1:{}", dirs.port);
     let produce = |line: &[u8]| must(&["produce", "--addr", &rpc], line);
     let backup = ["backup", "create", &target, "--addr", &rpc];
-    assert_eq!(start(&data).terminate(), Some(0));
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
 
-    let node = start(&data);
-    let file = dir.path().join("lines");
+    let node = dirs.start("data");
+    let file = dirs.path("lines");
     std::fs::write(&file, "old\n").unwrap();
-    let resume = ["produce", "--resume", file.to_str().unwrap(), "--addr", &rpc];
+    let resume = ["produce", "--resume", &file, "--addr", &rpc];
     must(&resume, b"");
     must(&backup, b"");
     let cluster = Cluster::connect([&rpc]).unwrap();
@@ -45,7 +67,7 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     assert_eq!(late(Duration::from_secs(2)).await, [None, None]);
     node.kill();
 
-    let _node = start(&copy);
+    let _node = dirs.start("copy");
     let lost = [0; 2].map(|offset| Err(Error::OtherHistory { offset }));
     assert_eq!(next().await, lost, "the partition ends earlier");
     assert!(text(&run(&resume, b"").stderr).contains("no longer has the offset 0 in partition 0"));
@@ -68,11 +90,8 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_does_not_commit_its_place_in_another_history() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
-    let port = free_ports().0.to_string();
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
-    let node = start(&data);
+    let dirs = Dirs::new();
+    let node = dirs.start("data");
     let options = ConsumerOptions { commit_every: 10 * SOON, session_timeout: SOON, ..ConsumerOptions::default() };
     let cluster = Cluster::connect([&node.rpc]).unwrap();
     let mut member = cluster.consumer("g", options).await.unwrap();
@@ -80,12 +99,12 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
         member.poll(1).await.unwrap();
     }
     // The node is idle, and the copy knows the member.
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
+    dirs.copy();
     must(&["produce", "--addr", &node.rpc], b"old\n");
     while member.poll(1).await.unwrap().is_empty() {}
     node.kill();
 
-    let node = start(&copy);
+    let node = dirs.start("copy");
     must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
     assert_eq!(member.close().await, Err(Error::OtherHistory { offset: 0 }));
     assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
@@ -93,17 +112,16 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
 
 #[test]
 fn a_backup_that_ends_with_a_blank_entry_does_not_continue_in_another_history() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy, target] = ["data", "copy", "backup"].map(|name| dir.path().join(name).display().to_string());
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir]);
-    assert_eq!(start(&data).terminate(), Some(0));
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
-    let [_, second] = [(data, "old"), (copy, "new")].map(|(data_dir, value)| {
-        let mut node = start(&data_dir);
+    let dirs = Dirs::new();
+    let target = dirs.path("backup");
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let [_, second] = [("data", "old"), ("copy", "new")].map(|(name, value)| {
+        let mut node = dirs.start(name);
         must(&["produce", "-m", value, "--addr", &node.rpc], b"");
         assert_eq!(node.terminate(), Some(0));
         // Both logs now end with the blank entry of the same term.
-        let node = start(&data_dir);
+        let node = dirs.start(name);
         let output = run(&["backup", "create", &target, "--addr", &node.rpc], b"");
         assert_eq!(output.status.success(), value == "old", "{output:?}");
         text(&output.stderr)
@@ -113,13 +131,10 @@ fn a_backup_that_ends_with_a_blank_entry_does_not_continue_in_another_history() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
-    let port = free_ports().0.to_string();
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
-    assert_eq!(start(&data).terminate(), Some(0));
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
-    let node = start(&data);
+    let dirs = Dirs::new();
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let node = dirs.start("data");
     must(&["produce", "--addr", &node.rpc], b"old\n");
     must(&["topic", "trim", "default", "1", "--yes", "--addr", &node.rpc], b"");
     let cluster = Cluster::connect([&node.rpc]).unwrap();
@@ -128,7 +143,7 @@ async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
     let last_event = Events::open(&node, "", "").line().replace("id:", "Last-Event-ID:");
     node.kill();
 
-    let node = start(&copy);
+    let node = dirs.start("copy");
     must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
     let lost = Some(Error::OtherHistory { offset: 0 });
     assert_eq!(one.next().await.err(), lost);
@@ -156,11 +171,8 @@ fn a_log_that_was_cut_after_a_clean_stop_is_damaged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tail_of_many_partitions_notices_another_history() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
-    let port = free_ports().0.to_string();
-    let rpc = format!("127.0.0.1:{port}");
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
+    let dirs = Dirs::new();
+    let rpc = format!("127.0.0.1:{}", dirs.port);
     let produce = |topic, lines: &[u8]| must(&["produce", "-t", topic, "-p", "0", "--addr", &rpc], lines);
     // The topic, where its tail starts, and its records in the other history.
     let cases = [
@@ -168,17 +180,17 @@ async fn a_tail_of_many_partitions_notices_another_history() {
         ("longer", Start::Latest, b"new\nnew\n"),
         ("equal", Start::Latest, b"new\n"),
     ];
-    let mut node = start(&data);
+    let mut node = dirs.start("data");
     for (topic, ..) in cases {
         must(&["topic", "create", topic, "--partitions", "17", "--addr", &rpc], b"");
     }
     assert_eq!(node.terminate(), Some(0));
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
-    let mut node = start(&copy);
+    dirs.copy();
+    let mut node = dirs.start("copy");
     cases.iter().for_each(|(topic, _, lines)| drop(produce(topic, lines)));
     assert_eq!(node.terminate(), Some(0));
 
-    let node = start(&data);
+    let node = dirs.start("data");
     cases.iter().for_each(|(topic, ..)| drop(produce(topic, b"old\n")));
     must(&["topic", "trim", "trimmed", "1", "-p", "0", "--yes", "--addr", &rpc], b"");
     let cluster = Cluster::connect([&rpc]).unwrap();
@@ -186,7 +198,7 @@ async fn a_tail_of_many_partitions_notices_another_history() {
     assert!(clock::timeout(Duration::from_secs(2), join_all(tails.iter_mut().map(|it| it.next()))).await.is_err());
     node.kill();
 
-    let _node = start(&copy);
+    let _node = dirs.start("copy");
     for tail in &mut tails {
         let ended = clock::timeout(SOON, tail.next()).await.unwrap();
         assert_eq!(ended, Err(TailError { partition: Some(0), error: Error::OtherHistory { offset: 0 } }));
@@ -195,19 +207,16 @@ async fn a_tail_of_many_partitions_notices_another_history() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_again() {
-    let dir = tempfile::tempdir().unwrap();
-    let [data, copy] = ["data", "copy"].map(|name| dir.path().join(name).display().to_string());
-    let port = free_ports().0.to_string();
-    let start = |data_dir: &str| Node::start_with(&["--data-dir", data_dir, "--rpc-port", &port]);
-    let append = |data_dir: &str, line: &[u8]| {
-        let mut node = start(data_dir);
+    let dirs = Dirs::new();
+    let append = |name: &str, line: &[u8]| {
+        let mut node = dirs.start(name);
         must(&["produce", "--addr", &node.rpc], line);
         assert_eq!(node.terminate(), Some(0));
     };
-    append(&data, b"old\n");
-    assert!(Command::new("cp").args(["-r", &data, &copy]).status().unwrap().success());
-    append(&copy, b"new\n");
-    let node = start(&data);
+    append("data", b"old\n");
+    dirs.copy();
+    append("copy", b"new\n");
+    let node = dirs.start("data");
     let session_timeout = Duration::from_secs(2);
     let options = ConsumerOptions { start: Start::Latest, session_timeout, ..ConsumerOptions::default() };
     let mut member = Cluster::connect([&node.rpc]).unwrap().consumer("g", options).await.unwrap();
@@ -218,7 +227,7 @@ async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_aga
     // After the end of its session, the member reads nothing before it has joined again.
     clock::sleep(session_timeout).await;
 
-    let _node = start(&copy);
+    let _node = dirs.start("copy");
     let first = async {
         loop {
             if let Some(record) = member.poll(1).await.unwrap_or_default().pop() {
@@ -228,4 +237,34 @@ async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_aga
         }
     };
     assert_eq!(clock::timeout(SOON, first).await.unwrap(), "new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_does_not_continue_in_another_history() {
+    let write = async |producer: &Producer, partition| {
+        let record = Record { value: "old".into(), ..Record::default() };
+        producer.send_to(partition, record).await?.await.map(|delivered| delivered.offset)
+    };
+    let dirs = Dirs::new();
+    let node = dirs.start("data");
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    // The copy knows only the first producer. In the copy, the topics of the others end at and after their records.
+    let [known, shorter, longer] = ["known", "shorter", "longer"].map(|topic| {
+        must(&["topic", "create", topic, "--partitions", "2", "--addr", &node.rpc], b"");
+        cluster.topic(topic).producer(ProducerOptions { delivery_timeout: SOON, ..ProducerOptions::default() })
+    });
+    assert_eq!(write(&known, 1).await, Ok(0));
+    dirs.copy();
+    for producer in [&known, &shorter, &longer] {
+        assert_eq!(write(producer, 0).await, Ok(0));
+    }
+    node.kill();
+
+    let node = dirs.start("copy");
+    must(&["produce", "-t", "longer", "-p", "0", "--addr", &node.rpc], b"new\nnew\n");
+    for producer in [&known, &shorter, &longer] {
+        // The record may first go to the stream that the kill has broken. Its outcome is unknown then.
+        assert!(write(producer, 1).await.is_err());
+        assert_eq!(producer.ended().await, Error::OtherHistory { offset: 0 });
+    }
 }

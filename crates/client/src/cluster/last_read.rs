@@ -10,7 +10,7 @@ use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
-/// A node waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
+/// A node waits for the repair of a damaged record, and a client that only compares this record must not wait with it.
 pub(super) const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 /// Identifies the last record that a tail has read, or the one before its start.

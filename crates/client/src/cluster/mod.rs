@@ -5,6 +5,7 @@ mod coordinator;
 mod groups;
 mod health;
 mod last_read;
+mod last_written;
 mod options;
 mod pipeline;
 mod producer;

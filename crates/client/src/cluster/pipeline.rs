@@ -8,6 +8,7 @@ mod route;
 pub use batch::Delivered;
 pub(super) use batch::{Caller, Entry, Settled};
 
+use super::last_written::LastWritten;
 use super::options::{BATCH_RECORDS_MAX, ProducerOptions, REQUESTS_MAX};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
@@ -95,7 +96,7 @@ impl Pipeline {
             in_flight: VecDeque::new(),
             is_draining: false,
             has_abandoned: false,
-            results: Results { memory, unsettled: 0, failure: None },
+            results: Results { memory, unsettled: 0, failure: None, last_written: None },
             due: now,
             ended: None,
             not_ready: None,
@@ -119,6 +120,10 @@ impl Pipeline {
     /// The first failure of a record since the last call.
     pub fn take_failure(&mut self) -> Option<Error> {
         self.results.failure.take()
+    }
+
+    pub fn last_written(&self) -> Option<LastWritten> {
+        self.results.last_written.clone()
     }
 
     /// No request is unanswered, so the producer may change to another stream.
@@ -242,6 +247,7 @@ impl Pipeline {
         let is_late = now >= due && !once_more;
         match (self.options.continue_on_error, error.is_passing()) {
             _ if matches!(error, Error::Server(refused) if refused.is_final_for_the_producer()) => self.end(error),
+            _ if matches!(error, Error::OtherHistory { .. }) => self.end(error),
             (false, passes) if is_late || !passes => self.end(error),
             (true, false) => self.give_up(|_| true, error),
             _ => {}

@@ -118,8 +118,12 @@ impl Sending {
         pipeline.needs_description() || (!pipeline.is_empty() && self.describe_at.is_some_and(|at| at <= clock::now()))
     }
 
-    /// Asks for the partitions and for an id, as far as they are needed, and opens a stream.
+    /// Checks the history, asks for the partitions and for an id as far as they are needed, and opens a stream.
     async fn open(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
+        let last_written = self.shared.pipeline().last_written();
+        if let Some(last) = last_written {
+            last.check(&client.clone().with_target(self.target.clone())).await?;
+        }
         if self.needs_description(&self.shared.pipeline()) {
             let described = client.clone().with_target(self.target.clone()).describe_for_produce(None).await?;
             let topic = present(described.topic)?;

@@ -4,6 +4,7 @@
 //! Only then may batches get other sequences, and they get them in a new epoch, in which no late request counts.
 
 use super::batch::{Batch, Results};
+use crate::cluster::last_written::LastWritten;
 use crate::cluster::options::ProducerOptions;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
@@ -55,7 +56,10 @@ impl Queue {
         match &answer {
             Ok(produced) if self.answered == 0 => {
                 self.sent -= 1;
-                results.written(self.pop_written().callers, *produced);
+                let Batch { callers, records, .. } = self.pop_written();
+                let (partition, offset) = (produced.partition, produced.first_offset + records.len() as u64 - 1);
+                results.last_written = self.position.map(|after| LastWritten { partition, offset, records, after });
+                results.written(callers, *produced);
                 return Ok(());
             }
             // The batch may have reached the leader before the previous one.
