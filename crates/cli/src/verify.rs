@@ -5,7 +5,7 @@ use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use crate::stopped;
 use clap::Args;
-use seedlog_agent::check_small_files;
+use seedlog_agent::{StoppedNode, check_small_files};
 use seedlog_log::{Comparison, DataDir, Difference, EntryId, OpenError, Report};
 use seedlog_runtime::disk::{Disk, Lock, RealDisk};
 use serde_json::{Value, json};
@@ -39,8 +39,10 @@ pub fn run(args: Verify, format: Output) -> Exit {
         report.damaged_files.push((path, what));
     }
     let compared: Vec<_> = args.compare.into_iter().map(|other| compare(&root, other)).collect::<Result<_, _>>()?;
-    let text = as_text(&report) + &*compared.iter().map(compared_text).collect::<String>();
+    let is_tail_lost = is_tail_lost(&root);
+    let text = as_text(&report, is_tail_lost) + &*compared.iter().map(compared_text).collect::<String>();
     let mut shown = as_json(&report);
+    shown["tail_lost"] = is_tail_lost.into();
     shown["compared"] = compared.iter().map(compared_json).collect();
     let done = output::result(format, &shown, &text)?;
     let is_sound = report.is_sound() && compared.iter().all(|(_, comparison)| comparison.is_same());
@@ -119,6 +121,13 @@ fn check(root: &Path) -> Result<Report, Failure> {
     seedlog_log::verify_data_dir(&disk, root).map_err(|error| not_checked(root, error))
 }
 
+/// Whether the node has noted that its log lacks entries at its end. The report names the files that cannot be read.
+fn is_tail_lost(root: &Path) -> bool {
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
+    let identity = DataDir::read_identity(&*disk, root).ok().flatten();
+    identity.is_some_and(|me| StoppedNode::read(&disk, root, me, &[]).is_ok_and(|node| node.is_tail_lost))
+}
+
 /// Says which old records the log lacks.
 pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
     let topics: Vec<_> = end.lacking.iter().map(|(topic, records)| format!("{records} of {topic:?}")).collect();
@@ -131,7 +140,7 @@ pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
     })
 }
 
-fn as_text(report: &Report) -> String {
+fn as_text(report: &Report, is_tail_lost: bool) -> String {
     let mut out = String::new();
     for segment in &report.segments {
         let _ = writeln!(
@@ -153,6 +162,10 @@ fn as_text(report: &Report) -> String {
     }
     if let Some(lacking) = report.end.as_ref().and_then(lacking) {
         let _ = writeln!(out, "INCOMPLETE: {lacking}");
+    }
+    if is_tail_lost {
+        out += "INCOMPLETE: this node lost the end of its log, and had not got the entries again when it stopped. It \
+                may lack acknowledged records.\n";
     }
     for damage in &report.damage {
         let _ = writeln!(out, "DAMAGE: {damage}");
