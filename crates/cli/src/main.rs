@@ -19,6 +19,7 @@ mod group;
 mod host_names;
 mod host_port;
 mod k8s_hook;
+mod local_path;
 mod log_level;
 mod logs;
 mod mirror;

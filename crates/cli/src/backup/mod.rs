@@ -6,12 +6,14 @@ pub mod verify;
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Exit, Failure};
+use crate::local_path;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_backup::{Error, Taken, Target, take};
 use seedlog_log::DataDir;
-use seedlog_runtime::disk::RealDisk;
+use seedlog_runtime::disk::{Disk as _, RealDisk};
 use serde_json::json;
+use std::path::Path;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -72,17 +74,17 @@ fn target(given: &str) -> Result<Target, Failure> {
     if given.contains("://") {
         return Target::bucket(given).map_err(Failure::usage);
     }
-    // As scp and rsync do, the command takes a colon before the first slash for the end of a host or a scheme.
-    // Only a shell expands `~`, and a service or a quoted argument has none.
-    if given == "-" || given.split('/').next().is_some_and(|first| first.contains(':') || first == "~") {
-        return Err(Failure::usage(format!(
-            "{given:?} is neither a local directory nor s3://BUCKET/FOLDER; for a directory of this name, write ./{given}"
-        )));
-    }
-    let dir = std::path::absolute(given).map_err(|error| Failure::usage(format!("{given:?}: {error}")))?;
+    let dir = local_path::absolute(given.as_ref(), "a local directory or s3://BUCKET/FOLDER")?;
     let disk = Arc::new(RealDisk::new());
-    if DataDir::is_one(&*disk, &dir).unwrap_or(false) {
-        return Err(Failure::usage(format!("{given:?} is the data directory of a node, and cannot hold a backup")));
+    let is_in_log = dir
+        .ancestors()
+        .filter(|it| it.ends_with("groups"))
+        .filter_map(Path::parent)
+        .any(|root| disk.exists(&root.join("identity")).unwrap_or(false));
+    if DataDir::is_one(&*disk, &dir).unwrap_or(false) || is_in_log {
+        return Err(Failure::usage(format!(
+            "{given:?} is the data directory of a node or a part of its log, and cannot hold a backup"
+        )));
     }
     Ok(Target::directory(disk, &dir))
 }

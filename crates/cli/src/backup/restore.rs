@@ -70,8 +70,7 @@ pub struct Restore {
 
 pub async fn run(args: Restore, format: Output) -> Exit {
     let mut target = super::target(&args.target)?;
-    let dir = std::path::absolute(&args.data_dir)
-        .map_err(|error| Failure::usage(format!("{}: {error}", args.data_dir.display())))?;
+    let dir = crate::local_path::absolute(&args.data_dir, "a local directory")?;
     let time = args.until_time.map(|time| {
         // No record is from before 1970.
         Until::Time(u64::try_from(time.since_1970_ms(clock::wall_ms())).unwrap_or_default())

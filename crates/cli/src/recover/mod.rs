@@ -74,7 +74,7 @@ pub fn run(args: Recover, format: Output) -> Exit {
 }
 
 fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
-    std::path::absolute(dir).map_err(|error| Failure::usage(format!("{}: {error}", dir.display())))
+    crate::local_path::absolute(dir, "a local directory")
 }
 
 fn confirm() -> Result<(), Failure> {
