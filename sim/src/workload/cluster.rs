@@ -84,11 +84,15 @@ pub async fn produce(mut maker: Maker) {
     }
 }
 
-/// Whether the node complained about a sequence number. No client that is the only one with its producer id, and
-/// repeats only what it sent before, may get this error.
+/// Whether the node complained about a sequence number, or the producer misses its records. No client that is the only
+/// one with its producer id, and repeats only what it sent before, may get this error.
 pub fn is_out_of_sequence(error: &Error) -> bool {
     use ApiError::{EpochTooOld, SequenceGap, SequenceTooOld};
-    matches!(refusal(error), Some(SequenceTooOld { .. } | SequenceGap { .. } | EpochTooOld { .. }))
+    match error {
+        Error::Unsettled { last } => is_out_of_sequence(last),
+        Error::Server(refused) => matches!(refused, SequenceTooOld { .. } | SequenceGap { .. } | EpochTooOld { .. }),
+        other => matches!(other, Error::OtherHistory { .. }),
+    }
 }
 
 /// Several tasks of an application, which share one client and each wait for their records. Each record must be in the
