@@ -1,4 +1,5 @@
-//! Refuses a path that a command would create on this machine, although the user means another place.
+//! Refuses a path that a command would create on this machine, although the user means another place, and a path in a
+//! node's log.
 
 use crate::failure::Failure;
 use std::path::{Path, PathBuf};
@@ -8,10 +9,16 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     let text = given.to_string_lossy();
     // As scp and rsync do, the command takes a colon before the first slash for the end of a host or a scheme.
     // Only a shell expands `~`, and a service or a quoted argument has none.
-    if text == "-" || text.split('/').next().is_some_and(|first| first.contains(':') || first == "~") {
+    if text == "-" || text.split('/').next().is_some_and(|first| first.contains(':') || first.starts_with('~')) {
         return Err(Failure::usage(format!(
             "{text:?} is not {expected}; for a local path of this name, write ./{text}"
         )));
     }
-    std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))
+    let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
+    // A start refuses a log with files that it does not know.
+    let real = path.ancestors().find_map(|existing| existing.canonicalize().ok()).unwrap_or_default();
+    match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
+        Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),
+        None => Ok(path),
+    }
 }

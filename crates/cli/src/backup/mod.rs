@@ -11,9 +11,8 @@ use crate::output::{self, Output};
 use clap::Args;
 use seedlog_backup::{Error, Taken, Target, take};
 use seedlog_log::DataDir;
-use seedlog_runtime::disk::{Disk as _, RealDisk};
+use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
-use std::path::Path;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -76,15 +75,8 @@ fn target(given: &str) -> Result<Target, Failure> {
     }
     let dir = local_path::absolute(given.as_ref(), "a local directory or s3://BUCKET/FOLDER")?;
     let disk = Arc::new(RealDisk::new());
-    let is_in_log = dir
-        .ancestors()
-        .filter(|it| it.ends_with("groups"))
-        .filter_map(Path::parent)
-        .any(|root| disk.exists(&root.join("identity")).unwrap_or(false));
-    if DataDir::is_one(&*disk, &dir).unwrap_or(false) || is_in_log {
-        return Err(Failure::usage(format!(
-            "{given:?} is the data directory of a node or a part of its log, and cannot hold a backup"
-        )));
+    if DataDir::is_one(&*disk, &dir).unwrap_or(false) {
+        return Err(Failure::usage(format!("{given:?} is the data directory of a node, and cannot hold a backup")));
     }
     Ok(Target::directory(disk, &dir))
 }

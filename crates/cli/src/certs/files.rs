@@ -71,6 +71,7 @@ pub fn is_there(path: &Path) -> bool {
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {
+    crate::local_path::absolute(dir, "a local directory")?;
     let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !is_there(dir)).collect();
     let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_name));
     created.map_err(|error| cannot("create the directory", dir, &error))

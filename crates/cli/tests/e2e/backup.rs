@@ -410,7 +410,7 @@ fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
     assert_eq!(run(&["backup", "create", &in_the_log, "--addr", &node.rpc], b"").status.code(), Some(2));
     let target = scratch.path("backup");
     backup(&target, &node.rpc);
-    for data_dir in ["user@host:/x", "s3://b/x"] {
+    for data_dir in ["user@host:/x", "s3://b/x", &format!("{in_the_log}/restored")] {
         let output = seedlog(&["backup", "restore", &target, data_dir]).current_dir(&scratch.0).output().unwrap();
         assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 1), "{output:?}");
     }
