@@ -26,6 +26,7 @@
 //! - `measures.rs` measures how long writes, commits and applies take.
 
 mod append_time;
+mod backlog;
 mod backup;
 mod coordinator;
 mod disk_use;

@@ -1,5 +1,6 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
+use crate::backlog::Backlog;
 use crate::held_back::HeldBack;
 use crate::journal::Journal;
 use crate::late_clock::LateClock;
@@ -55,6 +56,8 @@ pub(crate) struct Group {
     pub held_back: watch::Sender<Option<HeldBack>>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
+    /// The records that this node, as leader, has proposed and not committed.
+    pub backlog: Arc<Backlog>,
     /// Compares this node's clock with the log's last append time.
     pub late_clock: LateClock,
     /// Compares the clocks of a majority with this node's clock.

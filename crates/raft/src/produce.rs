@@ -3,6 +3,7 @@
 //! Concurrent calls share a write and a sync without a task of ours: openraft appends all its queued entries together,
 //! and the writer writes all queued appends as one batch.
 
+use crate::backlog::Place;
 use crate::error::ProduceError;
 use crate::journal::{Forward, Traced, to_leader};
 use crate::leader::{self, Leading};
@@ -196,8 +197,24 @@ impl Node {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
+        let deadline = clock::now() + self.config().leader_wait_max;
         let memory = self.admit(command, &payload).await?;
-        Ok(self.append(command, payload, memory).await?.traced(call, None))
+        // Commands are few. Records that full disks keep out get their error without a wait.
+        let waits = !command && self.monitor().blocked_by_full_disks().is_none();
+        let place = if waits { Some(self.enter_backlog(&payload, deadline).await?) } else { None };
+        Ok(self.append(command, payload, memory, place).await?.traced(call, None))
+    }
+
+    async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<Place, ProduceError> {
+        let backlog = &self.group.backlog;
+        let entered =
+            clock::timeout(deadline - clock::now(), backlog.enter(payload.len() + ENTRY_OVERHEAD_BYTES)).await;
+        entered.map_err(|_| match self.monitor().is_ready() {
+            true => ProduceError::Busy {
+                reason: format!("the leader waits for the disks or the network to commit {} bytes", backlog.bytes()),
+            },
+            false => ProduceError::NotLeader { leader: None },
+        })
     }
 
     /// Every entry passes here before it is proposed or forwarded. Reserves its memory.
@@ -229,6 +246,7 @@ impl Node {
         command: bool,
         payload: CheckedBytes,
         mut memory: OwnedSemaphorePermit,
+        place: Option<Place>,
     ) -> Result<Pending, ProduceError> {
         let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
         let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| ProduceError::DiskFull {
@@ -250,7 +268,7 @@ impl Node {
             Some(self.disk_space().reserve(bytes).await.inspect_err(count).map_err(full)?)
         };
         self.check_running()?;
-        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES));
+        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place);
         let reserved = Reserved::new(Some(memory), disk_space);
         let proposal = Proposal { command, time_ms: self.append_time_ms(), payload, reserved: reserved.clone() };
         match self.raft().client_write_ff(proposal, Some(responder)).await {

@@ -1,5 +1,6 @@
 //! Starts a node: opens its log and repairs it if it is damaged, starts Raft over the log, and starts the node's tasks.
 
+use crate::backlog::Backlog;
 use crate::coordinator;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
@@ -119,6 +120,7 @@ impl Node {
         spawn_until_stopped(&stop, freeing);
         let (ended_calls, calls) = EndedCalls::new(config.tracer.clone());
         let pristine = past.is_empty() && !config.bootstrap;
+        let backlog = Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4);
         let process = Process {
             addresses,
             disk_space: storage.disk_space,
@@ -151,6 +153,7 @@ impl Node {
                 freed,
                 held_back: watch::channel(None).0,
                 disk_full_refusals: watch::channel(0).0,
+                backlog,
                 late_clock: LateClock::default(),
                 late_majority: LateClock::default(),
                 change_lock: Mutex::new(()),

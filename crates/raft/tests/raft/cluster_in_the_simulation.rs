@@ -193,6 +193,23 @@ async fn a_leader_that_is_cut_off_answers_no_miss_and_takes_no_record() {
 }
 
 #[tokio::test]
+async fn a_leader_that_cannot_commit_takes_a_limited_backlog_although_its_callers_have_gone() {
+    let machines = cluster().await;
+    let cut = &machines[leader(&machines).await];
+    let node = cut.node().await;
+    NetSim::current().clog_node(cut.id);
+    let proposing = Handle::current().get_node(cut.id).unwrap().spawn(async move {
+        let fitting = node.config().in_flight_bytes_max >> 20;
+        let mut taken = 0;
+        while taken <= fitting && node.default_partition().propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok() {
+            taken += 1;
+        }
+        assert_eq!(taken, fitting - 1, "each entry has some bytes beside its record");
+    });
+    proposing.await.unwrap();
+}
+
+#[tokio::test]
 async fn a_follower_behind_the_trim_point_gets_the_fold_and_then_the_rest() {
     let machines = cluster().await;
     machines[0].produce("record 0").await;
