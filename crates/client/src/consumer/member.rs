@@ -185,13 +185,8 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 /// that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
 /// partitions at once. So a partition that has no offset later was added since, and all its records are new.
 async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
-    if added.is_empty() {
-        // A member without partitions reads nothing, so only this call notices that the topic is gone.
-        if shared.progress.borrow().partitions.is_empty() {
-            let partitions = shared.cluster.committed(&shared.group).await?.partitions;
-            let committed = partitions.iter().filter_map(|found| Some((found.partition, found.offset?)));
-            shared.progress.send_modify(|progress| progress.reached.extend(committed));
-        }
+    // A member without partitions reads nothing, so only this call notices that the topic is gone.
+    if added.is_empty() && !shared.progress.borrow().partitions.is_empty() {
         return Ok(Vec::new());
     }
     let (mut starts, mut positions, mut others) = (Vec::new(), Vec::new(), Vec::new());
@@ -220,12 +215,12 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
                 }
             }
         };
-        reached.insert(partition, processed);
+        let known = reached.insert(partition, processed).or((!is_new).then_some(0));
         if added.binary_search(&partition).is_ok() {
-            if !is_new && committed.is_none() && first_offset > 0 {
+            if let Some(known) = known.filter(|known| committed.is_none() && *known < processed) {
                 tracing::warn!(
                     partition,
-                    "the log has deleted the offsets 0..{first_offset} before the group read them"
+                    "the log has deleted the offsets {known}..{processed} before the group read them"
                 );
             }
             starts.push((partition, processed, first_offset..next_offset));
@@ -238,5 +233,9 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
         progress.partitions.extend(positions);
         progress.reached = reached;
     });
+    // Such a member only remembers the start, in case the group loses its offsets.
+    if added.is_empty() {
+        return Ok(starts);
+    }
     shared.commit_with(others).await.1.map(|()| starts)
 }
