@@ -207,6 +207,12 @@ async fn a_tail_of_many_partitions_notices_another_history() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_again() {
+    the_group_loses_its_offsets(true).await;
+    the_group_loses_its_offsets(false).await;
+}
+
+/// Two members begin together on one partition. Only one of them goes on: its owner, or the other one.
+async fn the_group_loses_its_offsets(owner_goes_on: bool) {
     let dirs = Dirs::new();
     let append = |name: &str, line: &[u8]| {
         let mut node = dirs.start(name);
@@ -219,11 +225,13 @@ async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_aga
     let node = dirs.start("data");
     let session_timeout = Duration::from_secs(2);
     let options = ConsumerOptions { start: Start::Latest, session_timeout, ..ConsumerOptions::default() };
-    let mut member = Cluster::connect([&node.rpc]).unwrap().consumer("g", options).await.unwrap();
-    while member.partitions().is_empty() {
-        member.poll(1).await.unwrap();
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let mut members = join_all([(); 2].map(|()| async { cluster.consumer("g", options.clone()).await.unwrap() })).await;
+    while !members.iter().all(|member| member.is_at_end()) {
+        join_all(members.iter_mut().map(|it| clock::timeout(Duration::from_millis(50), it.poll(1)))).await;
     }
     node.kill();
+    let mut member = members.into_iter().find(|member| member.partitions().is_empty() != owner_goes_on).unwrap();
     // After the end of its session, the member reads nothing before it has joined again.
     clock::sleep(session_timeout).await;
 
@@ -261,7 +269,7 @@ async fn a_producer_does_not_continue_in_another_history() {
     node.kill();
 
     let node = dirs.start("copy");
-    must(&["produce", "-t", "longer", "-p", "0", "--addr", &node.rpc], b"new\nnew\n");
+    must(&["produce", "-t", "longer", "-p", "0", "--addr", &node.rpc], b"old\nold\n");
     for producer in [&known, &shorter, &longer] {
         // The record may first go to the stream that the kill has broken. Its outcome is unknown then.
         assert!(write(producer, 1).await.is_err());

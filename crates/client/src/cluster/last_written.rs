@@ -3,22 +3,21 @@
 //! All partitions share one replicated log. So a log that has a producer's last record has its earlier records, too.
 
 use super::last_read::BEFORE_WAITS_MAX;
-use crate::client::Client;
+use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
 use crate::topics::present;
 use seedlog_api::ApiError;
-use seedlog_api::v1::Record;
-use seedlog_records::ProducerSequence;
+use seedlog_api::v1::StoredBatch;
+use seedlog_records::{Batch, ProducerSequence};
 use seedlog_runtime::clock;
-use std::sync::Arc;
+use std::time::Duration;
 
 /// The last batch that the log has acknowledged to a producer.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct LastWritten {
     pub partition: u32,
     /// The offset of the last record.
     pub offset: u64,
-    pub records: Arc<Vec<Record>>,
     /// The producer's position after the batch.
     pub after: ProducerSequence,
 }
@@ -49,13 +48,10 @@ impl LastWritten {
         if topic.partitions.get(self.partition as usize).is_none_or(|it| it.next_offset <= self.offset) {
             return Ok(false);
         }
-        let partition = client.partition(self.partition);
-        Ok(match clock::timeout(BEFORE_WAITS_MAX, partition.consume(self.offset)).await {
-            // A compacted partition answers with its next record.
-            Ok(Ok(read)) if read.offset == self.offset => {
-                self.records.last().is_some_and(|last| (&last.key, &last.value) == (&read.key, &read.value))
-            }
-            _ => true,
-        })
+        let fetch = Fetch { start: Start::Offset(self.offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+        let read = clock::timeout(BEFORE_WAITS_MAX, client.partition(self.partition).fetch_batches(fetch)).await;
+        let Ok(Ok(batches)) = read else { return Ok(true) };
+        let is_own = |stored: &StoredBatch| Batch::producer_of(&stored.batch).is_some_and(|it| it.id == self.after.id);
+        Ok(batches.first().is_none_or(is_own))
     }
 }

@@ -123,7 +123,7 @@ impl Pipeline {
     }
 
     pub fn last_written(&self) -> Option<LastWritten> {
-        self.results.last_written.clone()
+        self.results.last_written
     }
 
     /// No request is unanswered, so the producer may change to another stream.

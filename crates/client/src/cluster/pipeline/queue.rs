@@ -56,10 +56,9 @@ impl Queue {
         match &answer {
             Ok(produced) if self.answered == 0 => {
                 self.sent -= 1;
-                let Batch { callers, records, .. } = self.pop_written();
-                let (partition, offset) = (produced.partition, produced.first_offset + records.len() as u64 - 1);
-                results.last_written = self.position.map(|after| LastWritten { partition, offset, records, after });
-                results.written(callers, *produced);
+                results.written(self.pop_written().callers, *produced);
+                let (partition, offset) = (produced.partition, produced.first_offset + u64::from(produced.count) - 1);
+                results.last_written = self.position.map(|after| LastWritten { partition, offset, after });
                 return Ok(());
             }
             // The batch may have reached the leader before the previous one.
