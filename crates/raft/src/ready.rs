@@ -41,6 +41,9 @@ pub enum Unready {
     /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
     #[error("the disk has not finished a read or a write for more than {longest:?}")]
     DiskStalled { longest: Duration },
+    /// A segment is still damaged after its repair.
+    #[error("the disk cannot read what this node has written")]
+    DiskUnreadable,
     /// The follower has no space for the entries of its leader, so it falls behind.
     #[error("the disk is full, so this node cannot store the newest records")]
     DiskFull,
@@ -161,6 +164,9 @@ impl Monitor {
         }
         if let Err(stalled) = self.disk_works() {
             return Some(stalled);
+        }
+        if self.node.log_store().repair_queue().is_unreadable() {
+            return Some(Unready::DiskUnreadable);
         }
         if !leads && self.node.disk_space().shortage().is_some_and(|(_, refused)| refused) {
             return Some(Unready::DiskFull);

@@ -69,7 +69,9 @@ fn unready(why: &Unready) -> Finding {
             "check the disks of these nodes, and that the network is not congested and passes large packets (MTU)",
         ),
         Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
-        Unready::DiskStalled { .. } => (Certainty::Certain, "check the disk, and what the kernel logs about it"),
+        Unready::DiskStalled { .. } | Unready::DiskUnreadable => {
+            (Certainty::Certain, "check the disk, and what the kernel logs about it")
+        }
         Unready::NoLeader | Unready::CatchingUp => {
             (Certainty::Possible, "an election or a start takes some seconds: look again after a minute")
         }

@@ -18,6 +18,7 @@ impl Service {
             Unready::Removed { .. } => "REMOVED",
             Unready::NoMajority { .. } => "NO_MAJORITY",
             Unready::DiskStalled { .. } => "DISK_STALLED",
+            Unready::DiskUnreadable => "DISK_UNREADABLE",
             Unready::DiskFull => "DISK_FULL",
             Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
             Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",

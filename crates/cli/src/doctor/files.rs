@@ -2,7 +2,7 @@
 
 use seedlog_agent::check_small_files;
 use seedlog_log::OpenError;
-use seedlog_runtime::disk::RealDisk;
+use seedlog_runtime::disk::{DiskError, RealDisk};
 use seedlog_runtime::{blocking, clock};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
@@ -33,6 +33,9 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
         let damage = match checked {
             Err(OpenError::DamagedFile { path, what }) => {
                 Some(format!("the node cannot start again, because {} is damaged: {what}", path.display()))
+            }
+            Err(OpenError::Io { error, .. }) if DiskError::is_of_the_device(&error) => {
+                Some(format!("the node cannot start again, because its disk fails: {error}"))
             }
             // A lack of file descriptors, for example, is no damage.
             _ => None,

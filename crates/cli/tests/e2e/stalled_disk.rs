@@ -235,3 +235,30 @@ fn the_tail_of_a_single_node_outlasts_a_stalled_disk() {
     must(&["produce", "--addr", &node.rpc], b"a\n");
     assert!(reader.child.wait().unwrap().success());
 }
+
+/// Each read of the chosen process fails.
+const UNREADABLE_DISK: &str = r#"
+#include <errno.h>
+
+ssize_t pread64(int file, void *into, size_t bytes, off64_t at) {
+    if (!is_chosen()) return syscall(SYS_pread64, file, into, bytes, at);
+    errno = EIO;
+    return -1;
+}
+"#;
+
+#[test]
+fn a_leader_whose_disk_fails_every_read_is_not_ready_and_hands_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), UNREADABLE_DISK, &[]);
+    let failing = cluster.leader(&cluster.nodes[0]).unwrap();
+    let other = cluster.nodes.iter().find(|node| node.rpc != failing.rpc).unwrap();
+    must(&["produce", "--addr", &failing.rpc], b"a\n");
+    cluster.choose(failing, true);
+    within(SOON, || (!run(&["status", "--addr", &other.rpc], b"").status.success()).then_some(()));
+    let read = || failing.curl("GET", "/v1/topics/default/records?offset=0", "").status;
+    within(SOON, || (read() != 200 && readyz(failing).1.contains("DISK_UNREADABLE")).then_some(()));
+    within(SOON, || cluster.leader(other).filter(|leader| leader.rpc != failing.rpc));
+    cluster.choose(failing, false);
+    within(SOON, || (readyz(failing).0 == 200 && read() == 200).then_some(()));
+}

@@ -19,12 +19,16 @@ use seedlog_log::{DamagedSegment, Entry, Examined, OpenError, RepairedSegment, S
 use seedlog_runtime::{blocking, clock, select};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// If the peers have trimmed the missing entries, this node will usually trim them soon, too. After this time without a
 /// trim, the node stops, because its next start can do without the entries.
 const TRIMMED_MAX: Duration = Duration::from_secs(5);
+
+/// The pause between the repairs of a segment that the disk cannot read after its repair. Each one may fetch all entries.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(10);
 
 /// What the live repair needs.
 pub struct Parts {
@@ -59,8 +63,18 @@ struct Job {
     turn: usize,
     /// Since when peers answer that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
+    /// How many repairs have left the segment damaged, and when the last one ended.
+    in_vain: u32,
+    repaired_at: Option<clock::Instant>,
     waiters: Vec<oneshot::Sender<Result<(), String>>>,
     last_message: String,
+}
+
+impl Job {
+    /// Damage may hit a repaired segment once by chance. If it does so twice, the disk fails.
+    fn is_unreadable(&self) -> bool {
+        self.in_vain >= 2
+    }
 }
 
 enum Attempt {
@@ -110,6 +124,7 @@ impl RepairWorker {
                 }
             }
             let damaged = !jobs.is_empty();
+            self.status.is_unreadable.store(jobs.iter().any(Job::is_unreadable), Ordering::Relaxed);
             if !damaged {
                 self.clear_damage_note().await;
             }
@@ -132,6 +147,9 @@ impl RepairWorker {
 
     async fn attempt(&mut self, job: &mut Job, state: &SharedState) -> Attempt {
         let (repairer, index) = (self.parts.repairer.clone(), job.index);
+        if job.is_unreadable() && job.repaired_at.is_some_and(|at| at.elapsed() < UNREADABLE_PAUSE) {
+            return Attempt::Retry(job.last_message.clone());
+        }
         match blocking(move || repairer.examine(index)).await {
             Ok(Examined::Gone) => Attempt::Repaired,
             Ok(Examined::Open) => match self.parts.queue.ask(|done| Request::Close { index, done }).await {
@@ -147,11 +165,22 @@ impl RepairWorker {
                     Attempt::Repaired if end <= index => Attempt::Retry(format!(
                         "repaired the segment before entry {end} first, to compute the state after it"
                     )),
+                    Attempt::Repaired => self.read_back(job).await,
                     attempt => attempt,
                 }
             }
             Err(error) => Attempt::Retry(format!("cannot read a damaged segment: {error}")),
         }
+    }
+
+    /// A repair counts only if the disk can read the new segment.
+    async fn read_back(&self, job: &mut Job) -> Attempt {
+        let (repairer, index) = (self.parts.repairer.clone(), job.index);
+        if !blocking(move || matches!(repairer.examine(index), Ok(Examined::Damaged(_)))).await {
+            return Attempt::Repaired;
+        }
+        (job.in_vain, job.repaired_at) = (job.in_vain + 1, Some(clock::now()));
+        Attempt::Retry(format!("the disk cannot read the segment of entry {index} after its repair"))
     }
 
     async fn repair(&mut self, segment: Box<DamagedSegment>, job: &mut Job, state: &SharedState) -> Attempt {
@@ -311,7 +340,11 @@ impl RepairWorker {
 
 fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) {
     match jobs.iter_mut().find(|job| job.index == index) {
-        Some(job) => job.waiters.push(answer),
+        Some(job) => {
+            // Readers give up after some seconds, and a job may last for days.
+            job.waiters.retain(|waiter| !waiter.is_closed());
+            job.waiters.push(answer);
+        }
         None => jobs.push(Job { index, waiters: vec![answer], ..Job::default() }),
     }
 }

@@ -2,6 +2,7 @@
 
 use seedlog_runtime::{clock, watch};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{mpsc, oneshot};
 
 /// The live repairs since this node started.
@@ -32,6 +33,7 @@ pub(super) struct RepairStatus {
     pub repaired: watch::Sender<LiveRepairs>,
     /// Since when the log has known damage; `None` if it has none.
     pub damaged: watch::Sender<Option<clock::Instant>>,
+    pub is_unreadable: AtomicBool,
 }
 
 impl RepairQueue {
@@ -56,6 +58,11 @@ impl RepairQueue {
     #[cfg(test)]
     pub fn without_worker() -> RepairQueue {
         RepairQueue { requests: mpsc::unbounded_channel().0, status: Arc::default() }
+    }
+
+    /// Whether the disk cannot read a segment although the node has repaired it.
+    pub fn is_unreadable(&self) -> bool {
+        self.status.is_unreadable.load(Ordering::Relaxed)
     }
 
     pub fn live_repairs(&self) -> LiveRepairs {

@@ -14,6 +14,14 @@ pub struct DiskError {
     pub cause: io::Error,
 }
 
+impl DiskError {
+    /// Whether the device has failed (EIO), as opposed to a lack of space or of file descriptors, for example.
+    pub fn is_of_the_device(error: &io::Error) -> bool {
+        let named = error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>());
+        named.is_some_and(|named| named.cause.raw_os_error() == Some(libc::EIO))
+    }
+}
+
 pub(super) fn named(operation: &'static str, path: &Path, cause: io::Error) -> io::Error {
     let kind = match cause.kind() {
         io::ErrorKind::QuotaExceeded => io::ErrorKind::StorageFull,
