@@ -15,7 +15,7 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
         )));
     }
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
-    // A start refuses a log with files that it does not know.
+    // The files there belong to the node, and go with it.
     let real = path.ancestors().find_map(|existing| existing.canonicalize().ok()).unwrap_or_default();
     match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
         Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),

@@ -5,7 +5,7 @@ use crate::check::{CheckedLog, LogFiles, SegmentFiles, Torn};
 use crate::data_dir::{self, DataDir, IdentityFile, Notes};
 use crate::error::{Damage, OpenError};
 use crate::segment::files::read_store_header;
-use crate::segment::name::{parse_name, path};
+use crate::segment::name::path;
 use crate::segment::scan::{read_store, scan};
 use crate::state::entry::EntryId;
 use crate::state::topics::TopicInfo;
@@ -217,10 +217,10 @@ pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> 
     Ok(())
 }
 
-/// The files of `dir` that belong to no segment. All of them have the format of [`atomic_file`].
+/// The files of `dir` that belong to no segment and that a start reads. All of them have the format of [`atomic_file`].
+/// A start ignores the files of other programs, and does not need `stopped_at`.
 fn atomic_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
-    let small = names.iter().filter(|name| parse_name(name).is_none() && !name.ends_with(".tmp"));
-    // A start does not need this file.
-    Ok(small.filter(|name| *name != crate::repair::stopped_at::NAME).map(|name| dir.join(name)).collect())
+    let small = names.iter().filter(|name| ["damaged_from", "start", "tail_lost", "vote"].contains(&name.as_str()));
+    Ok(small.map(|name| dir.join(name)).collect())
 }

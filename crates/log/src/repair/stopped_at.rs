@@ -9,7 +9,7 @@ use seedlog_runtime::disk::Disk;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub(crate) const NAME: &str = "stopped_at";
+const NAME: &str = "stopped_at";
 const MAGIC: [u8; 8] = *b"SLSTOPA1";
 
 fn stopped_at_path(dir: &Path) -> PathBuf {
