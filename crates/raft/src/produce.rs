@@ -15,7 +15,7 @@ use crate::responder::Responder;
 use crate::stop::StopReason;
 use crate::storage::disk_space::Full;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, may_use_reserve};
+use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, kept_sixteenths, may_use_reserve};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -255,7 +255,10 @@ impl Node {
             reserve_bytes,
         };
         let disk_space = if may_use_reserve(command, &payload) {
-            None
+            match kept_sixteenths(&payload) {
+                Some(kept) => Some(self.disk_space().reserve_for_command(kept, bytes).await.map_err(full)?),
+                None => None,
+            }
         } else if is_relocation(command, &payload) {
             Some(self.disk_space().reserve_to_free(bytes).await.map_err(full)?)
         } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes, .. }) =

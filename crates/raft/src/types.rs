@@ -82,6 +82,17 @@ pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
     command && !Command::decode(payload).is_ok_and(is_bounded)
 }
 
+/// How many sixteenths of the disk's reserve a leader keeps from a command that an administrator can repeat without end.
+/// So changes of topics leave space for trims, and trims leave space for the deletion of a topic and for a start.
+pub fn kept_sixteenths(payload: &[u8]) -> Option<u64> {
+    match Command::decode(payload).ok()? {
+        Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(3),
+        // A node proposes an empty trim when it has lost the end of its log.
+        Command::Trim(points) if !points.is_empty() => Some(1),
+        _ => None,
+    }
+}
+
 /// A relocation needs memory as records do. It may use three quarters of the reserve, because it frees space.
 pub fn is_relocation(command: bool, payload: &[u8]) -> bool {
     command && matches!(Command::decode(payload), Ok(Command::Relocate(_)))

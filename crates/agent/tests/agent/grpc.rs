@@ -8,6 +8,8 @@ use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, Header, ProduceRequest, ProduceResponse, Record, Role, Start,
 };
+use seedlog_log::Command;
+use seedlog_raft::ProduceError;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
@@ -305,6 +307,27 @@ async fn a_full_disk_refuses_a_record_with_the_free_and_the_reserved_space() {
     for named in [wanted_bytes, free_bytes, reserve_bytes] {
         assert!(refused.message().contains(&named.to_string()), "{refused:?}");
     }
+    agent.shutdown().await;
+}
+
+#[tokio::test]
+async fn changes_of_topics_and_trims_leave_a_part_of_the_reserve() {
+    let disk = Arc::new(SimDisk::new(1));
+    let agent = start(&disk).await;
+    let node = agent.node();
+    node.default_partition().produce(vec![vec![0].into()]).await.unwrap();
+    let set = || Command::SetTopic { topic: 0, change: Default::default() };
+    let trim = || Command::Trim(vec![(0, 1)]);
+    let is_refused = async |command| matches!(node.submit_command(command).await, Err(ProduceError::DiskFull { .. }));
+    for (sixteenths, refused) in [(4, [false, false]), (2, [true, false]), (1, [true, true])] {
+        let free_bytes = (64 << 20) / 16 * sixteenths;
+        disk.set_space_bytes(Some(disk.used_bytes() + free_bytes));
+        while node.monitor().disk_free_bytes().is_none_or(|measured| measured > free_bytes) {
+            clock::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!([is_refused(set()).await, is_refused(trim()).await], refused, "with {sixteenths} sixteenths");
+    }
+    assert!(!is_refused(Command::DeleteTopic { topic: 7 }).await);
     agent.shutdown().await;
 }
 

@@ -4,9 +4,9 @@
 //! A vote replaces the previous vote. Blank entries and membership changes use up the reserve: each new leader appends
 //! one blank entry. So a follower also refuses them when only the last eighth of the reserve is left, and the leader
 //! treats it like an unreachable node until there is space. A leader itself appends one entry of some hundred bytes for
-//! each election that it wins, and the commands of administrators. The last eighth of the default reserve, 8 MiB, is
-//! enough for hours of elections. [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from
-//! taking the reserve.
+//! each election that it wins, and the commands of administrators, which leave at least the last sixteenth. Of the
+//! default reserve, that is 4 MiB, and enough for hours of elections.
+//! [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from taking the reserve.
 
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::Disk;
@@ -155,6 +155,18 @@ impl DiskSpace {
     /// [`Full`] if the entries do not fit.
     pub async fn reserve_to_free(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
         self.reserve_beyond(last_quarter(self.reserve_bytes), bytes).await
+    }
+
+    /// Reserves space for an administrator's command, which may use the reserve except `kept_sixteenths` of it.
+    ///
+    /// # Errors
+    /// [`Full`] if the command does not fit.
+    pub async fn reserve_for_command(
+        self: &Arc<DiskSpace>,
+        kept_sixteenths: u64,
+        bytes: u64,
+    ) -> Result<Reservation, Full> {
+        self.reserve_beyond(self.reserve_bytes / 16 * kept_sixteenths, bytes).await
     }
 
     /// `Some` while the leader's last records would still not fit, with whether this node has refused them.
