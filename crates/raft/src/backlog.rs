@@ -1,7 +1,8 @@
-//! [`Backlog`]: limits the records that a leader has proposed and not committed, to what it commits within a given time.
+//! [`Backlog`]: limits the uncommitted entries that a node has proposed or forwarded, to what is committed in a given
+//! time.
 //!
-//! A caller's memory becomes free when the caller gives up, but its entry stays in the queue to the followers. Without
-//! this limit, writers that are faster than the network would make the queue longer until every write times out.
+//! A caller's memory becomes free when the caller gives up, but its entry stays in the queue to the other nodes.
+//! Without this limit, writers that are faster than the network would make the queue longer until every write times out.
 //!
 //! The limit follows from Little's law: if an entry with `n` bytes in the queue took the time `t`, the queue may have
 //! `n * target / t` bytes.

@@ -56,7 +56,7 @@ pub(crate) struct Group {
     pub held_back: watch::Sender<Option<HeldBack>>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
-    /// The records that this node, as leader, has proposed and not committed.
+    /// The uncommitted entries that this node has proposed or forwarded.
     pub backlog: Arc<Backlog>,
     /// Compares this node's clock with the log's last append time.
     pub late_clock: LateClock,

@@ -180,9 +180,10 @@ impl Node {
             Leading::OtherNode(leader) if !self.monitor().is_removed() => leader,
             Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
         };
-        let reserved = Reserved::new(Some(self.admit(command, &payload).await?), None);
+        let (memory, place) = self.admit(command, &payload).await?;
+        let reserved = Reserved::new(Some(memory), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let answer = self.group.forwarder.submit(leader, trace, command, payload, reserved.clone());
+        let answer = self.group.forwarder.submit(leader, trace, command, payload, reserved.clone(), place);
         Ok(self.pending(Answer::Forwarded(answer), reserved).traced(call, forward))
     }
 
@@ -197,11 +198,7 @@ impl Node {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
-        let deadline = clock::now() + self.config().leader_wait_max;
-        let memory = self.admit(command, &payload).await?;
-        // Commands are few. Records that full disks keep out get their error without a wait.
-        let waits = !command && self.monitor().blocked_by_full_disks().is_none();
-        let place = if waits { Some(self.enter_backlog(&payload, deadline).await?) } else { None };
+        let (memory, place) = self.admit(command, &payload).await?;
         Ok(self.append(command, payload, memory, place).await?.traced(call, None))
     }
 
@@ -211,14 +208,27 @@ impl Node {
             clock::timeout(deadline - clock::now(), backlog.enter(payload.len() + ENTRY_OVERHEAD_BYTES)).await;
         entered.map_err(|_| match self.monitor().is_ready() {
             true => ProduceError::Busy {
-                reason: format!("the leader waits for the disks or the network to commit {} bytes", backlog.bytes()),
+                reason: format!("this node waits for the disks or the network to commit {} bytes", backlog.bytes()),
             },
             false => ProduceError::NotLeader { leader: None },
         })
     }
 
-    /// Every entry passes here before it is proposed or forwarded. Reserves its memory.
-    async fn admit(&self, command: bool, payload: &[u8]) -> Result<OwnedSemaphorePermit, ProduceError> {
+    /// Every entry passes here before it is proposed or forwarded. Reserves its memory and its place in the backlog.
+    async fn admit(
+        &self,
+        command: bool,
+        payload: &[u8],
+    ) -> Result<(OwnedSemaphorePermit, Option<Place>), ProduceError> {
+        let deadline = clock::now() + self.config().leader_wait_max;
+        let memory = self.reserve_memory(command, payload).await?;
+        // What frees disk space does not wait behind records. What full disks keep out gets its error without a wait.
+        let frees = may_use_reserve(command, payload) || is_relocation(command, payload);
+        let waits = !frees && self.monitor().blocked_by_full_disks().is_none();
+        Ok((memory, if waits { Some(self.enter_backlog(payload, deadline).await?) } else { None }))
+    }
+
+    async fn reserve_memory(&self, command: bool, payload: &[u8]) -> Result<OwnedSemaphorePermit, ProduceError> {
         self.check_level(command, payload)?;
         // The other nodes could never get a larger entry.
         let (bytes, max) = (payload.len(), payload_bytes_max());

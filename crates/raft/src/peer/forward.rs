@@ -5,6 +5,7 @@ use super::ack_timeout::InFlight;
 use super::budget::payload_bytes_max;
 use super::peers::Peers;
 use super::session::{Session, cancellable};
+use crate::backlog::Place;
 use crate::error::{LeaderHint, ProduceError};
 use crate::stop::StopReason;
 use crate::storage::reserved::Reserved;
@@ -44,10 +45,13 @@ struct Call {
     trace: Option<v1::Trace>,
     command: bool,
     payload: CheckedBytes,
-    answer: oneshot::Sender<Applied>,
+    answer: Waiting,
     /// Kept until the call is sent, even if its caller waits no longer.
     reserved: Reserved,
 }
+
+/// The caller of a forwarded call, and the call's place in this node's backlog.
+type Waiting = (oneshot::Sender<Applied>, Option<Place>);
 
 impl Forwarder {
     pub fn new(peers: Peers, patience: Duration) -> Forwarder {
@@ -62,9 +66,10 @@ impl Forwarder {
         command: bool,
         payload: CheckedBytes,
         reserved: Reserved,
+        place: Option<Place>,
     ) -> oneshot::Receiver<Applied> {
         let (answer, answered) = oneshot::channel();
-        let mut call = Call { trace, command, payload, answer, reserved };
+        let mut call = Call { trace, command, payload, answer: (answer, place), reserved };
         let mut session = self.session.lock().expect("no holder panics");
         if let Some(open) = &*session
             && open.leader_id == leader.node_id
@@ -93,12 +98,12 @@ struct Unanswered {
 struct Inner {
     ended: bool,
     next_id: u64,
-    by_id: BTreeMap<u64, oneshot::Sender<Applied>>,
+    by_id: BTreeMap<u64, Waiting>,
 }
 
 impl Unanswered {
     /// Returns the id for the call's answer. `None` if the stream has ended.
-    fn add(&self, answer: oneshot::Sender<Applied>) -> Option<u64> {
+    fn add(&self, answer: Waiting) -> Option<u64> {
         let mut inner = self.inner.lock().expect("no holder panics");
         if inner.ended {
             return None;
@@ -110,7 +115,8 @@ impl Unanswered {
     }
 
     fn answer(&self, id: u64, applied: Applied) {
-        if let Some(answer) = self.inner.lock().expect("no holder panics").by_id.remove(&id) {
+        if let Some((answer, place)) = self.inner.lock().expect("no holder panics").by_id.remove(&id) {
+            place.filter(|_| applied.is_ok()).into_iter().for_each(Place::committed);
             // The receiver may be gone.
             let _ = answer.send(applied);
         }
@@ -119,7 +125,7 @@ impl Unanswered {
     fn end(&self, reason: &str) {
         let mut inner = self.inner.lock().expect("no holder panics");
         inner.ended = true;
-        for answer in std::mem::take(&mut inner.by_id).into_values() {
+        for (answer, _) in std::mem::take(&mut inner.by_id).into_values() {
             let _ = answer.send(Err(ProduceError::Unknown { reason: reason.to_owned() }));
         }
     }
@@ -293,11 +299,11 @@ mod tests {
     async fn when_a_stream_ends_sent_calls_have_an_unknown_outcome_and_others_are_dropped() {
         let unanswered = Unanswered::default();
         let (answer, answered) = oneshot::channel();
-        assert_eq!(unanswered.add(answer), Some(0));
+        assert_eq!(unanswered.add((answer, None)), Some(0));
         unanswered.end("gone");
         assert_eq!(answered.await.unwrap(), Err(ProduceError::Unknown { reason: "gone".into() }));
         let (answer, answered) = oneshot::channel();
-        assert_eq!(unanswered.add(answer), None);
+        assert_eq!(unanswered.add((answer, None)), None);
         assert!(answered.await.is_err());
     }
 }
