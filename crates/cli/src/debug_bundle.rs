@@ -38,6 +38,7 @@ pub struct DebugBundle {
 pub async fn run(args: DebugBundle, format: Output) -> Exit {
     let now = shown((clock::wall_ms() / 1000 * 1000) as i64);
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
+    crate::local_path::absolute(&path, "a local file")?;
     let cluster::Report { members, answers, findings } = cluster::examine(&args.connection, true).await?;
     let mut text = format!("seedlog {}, {now}\n", env!("SEEDLOG_VERSION"));
     let found = doctor::as_text(&findings);

@@ -2,7 +2,7 @@
 //! node's log.
 
 use crate::failure::Failure;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// The absolute form of `given`. `expected` tells the user what the argument may be.
 pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
@@ -16,9 +16,17 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     }
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
     // The files there belong to the node, and go with it.
-    let real = path.ancestors().find_map(|existing| existing.canonicalize().ok()).unwrap_or_default();
+    let real = resolved(&path);
     match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
         Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),
         None => Ok(path),
     }
+}
+
+/// The path without symbolic links and `..`, as it will be when its missing directories are created.
+fn resolved(path: &Path) -> PathBuf {
+    path.components().fold(PathBuf::new(), |real, part| match part {
+        Component::ParentDir => real.parent().unwrap_or(&real).to_owned(),
+        part => real.join(part).canonicalize().unwrap_or_else(|_| real.join(part)),
+    })
 }
