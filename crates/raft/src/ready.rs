@@ -41,7 +41,7 @@ pub enum Unready {
     /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
     #[error("the disk has not finished a read or a write for more than {longest:?}")]
     DiskStalled { longest: Duration },
-    /// A segment is still damaged after its repair.
+    /// A segment is still damaged after its repair, or its files do not open.
     #[error("the disk cannot read what this node has written")]
     DiskUnreadable,
     /// The follower has no space for the entries of its leader, so it falls behind.

@@ -63,6 +63,8 @@ struct Job {
     turn: usize,
     /// Since when peers answer that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
+    /// How many attempts in a row could not open the segment's files.
+    unopened: u32,
     /// How many repairs have left the segment damaged, and when the last one ended.
     in_vain: u32,
     repaired_at: Option<clock::Instant>,
@@ -73,7 +75,7 @@ struct Job {
 impl Job {
     /// Damage may hit a repaired segment once by chance. If it does so twice, the disk fails.
     fn is_unreadable(&self) -> bool {
-        self.in_vain >= 2
+        self.in_vain >= 2 || self.unopened >= 10
     }
 }
 
@@ -150,7 +152,11 @@ impl RepairWorker {
         if job.is_unreadable() && job.repaired_at.is_some_and(|at| at.elapsed() < UNREADABLE_PAUSE) {
             return Attempt::Retry(job.last_message.clone());
         }
-        match blocking(move || repairer.examine(index)).await {
+        let examined = blocking(move || repairer.examine(index)).await;
+        // A single node stays ready, because its clients have no other node for their writes.
+        job.unopened =
+            if examined.is_err() && !self.peers_in(state).is_empty() { job.unopened.saturating_add(1) } else { 0 };
+        match examined {
             Ok(Examined::Gone) => Attempt::Repaired,
             Ok(Examined::Open) => match self.parts.queue.ask(|done| Request::Close { index, done }).await {
                 // Only a closed segment can be examined.
@@ -208,8 +214,7 @@ impl RepairWorker {
         job: &mut Job,
         state: &SharedState,
     ) -> Result<(), Attempt> {
-        let membership = state.lock().expect("no holder panics").membership.clone();
-        let addresses = peer_addresses(&self.parts.addresses, &membership, self.parts.node_id);
+        let addresses = self.peers_in(state);
         let missing = segment.missing();
         let is_missing = |index: &u64| missing.iter().any(|gap| (gap.from..gap.to).contains(index));
         job.copies.retain(|index, _| is_missing(index));
@@ -274,6 +279,11 @@ impl RepairWorker {
                 Attempt::Retry(format!("{damaged}, and the repaired copy cannot be written: {error}"))
             }
         }
+    }
+
+    fn peers_in(&self, state: &SharedState) -> BTreeMap<u64, String> {
+        let membership = state.lock().expect("no holder panics").membership.clone();
+        peer_addresses(&self.parts.addresses, &membership, self.parts.node_id)
     }
 
     fn count_abandoned(&self) {

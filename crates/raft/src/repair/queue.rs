@@ -60,7 +60,7 @@ impl RepairQueue {
         RepairQueue { requests: mpsc::unbounded_channel().0, status: Arc::default() }
     }
 
-    /// Whether the disk cannot read a segment although the node has repaired it.
+    /// Whether the disk cannot read a segment although the node has repaired it, or cannot open its files.
     pub fn is_unreadable(&self) -> bool {
         self.status.is_unreadable.load(Ordering::Relaxed)
     }
