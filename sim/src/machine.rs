@@ -244,6 +244,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
         config.gossip_addr = Some(SocketAddr::new(ip, GOSSIP_PORT));
         let others = (1..=plan.nodes).filter(|other| *other != number);
         config.join = others.map(|other| format!("{}:{GOSSIP_PORT}", name(site, other))).collect();
+        config.founders_listen = false;
     }
     config.in_flight_bytes_max = plan.config.in_flight_bytes_max;
     config.reserve_bytes = plan.config.reserve_bytes;

@@ -54,6 +54,9 @@ pub struct Config {
     pub acl: Option<Acl>,
     /// The gossip addresses of other nodes, `host:port`. Names are resolved each time.
     pub join: Vec<String>,
+    /// Whether a node that hears other new nodes listens for an older cluster before it begins one, as a node that is
+    /// alone does. This is not needed if `join` names every node that the cluster will ever have.
+    pub founders_listen: bool,
     /// How long a voter must be dead before the cluster removes it. It is removed only if the others have a live
     /// majority.
     pub dead_server_grace: Duration,
@@ -113,6 +116,7 @@ impl Config {
             dialer: Dialer::default(),
             acl: None,
             join: Vec::new(),
+            founders_listen: true,
             dead_server_grace: Duration::from_secs(24 * 3600),
             leave_on_stop: false,
             auto_create_topics: true,

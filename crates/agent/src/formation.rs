@@ -10,8 +10,8 @@ use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a node that hears of no other node listens before it begins a cluster. If the node lost its disk, the nodes
-/// of its cluster know its address: they ask there every 4 to 6 s whether the node is back.
+/// How long a node listens before it begins a cluster. If all founders lost their disks, the nodes that joined later
+/// know their addresses: they ask there every 4 to 6 s whether they are back.
 const LISTEN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Formation {
     Wait(String),
 }
 
-/// When a node that hears of no other node may begin a cluster. On loopback, it need not listen.
+/// When a node may begin a cluster. On loopback, it need not listen.
 pub fn listens_until(config: &Config, seen: &Members) -> Instant {
     let is_reachable = config.gossip_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
     if is_reachable { seen.started + LISTEN } else { seen.started }
@@ -82,7 +82,7 @@ fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
             other.member.name
         ));
     }
-    if seen.is_alone() && now < listens_until(config, seen) {
+    if (config.founders_listen || seen.is_alone()) && now < listens_until(config, seen) {
         return Formation::Wait(format!("nodes of a cluster that know this node's address, for {LISTEN:?}"));
     }
     Formation::Begin
@@ -252,8 +252,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_others_can_reach_listens_before_it_begins_a_cluster_alone() {
-        let (mut config, members) = seen(&[], &[]);
+    async fn a_node_that_others_can_reach_listens_before_it_begins_a_cluster() {
+        listens_before_it_begins(seen(&[], &[]));
+        listens_before_it_begins(seen(&[(2, 0), (3, 0)], &[]));
+    }
+
+    fn listens_before_it_begins((mut config, members): (Config, Members)) {
         config.gossip_addr = Some(members.me.gossip_addr);
         for (bootstrap, expect) in [(true, vec![]), (false, vec!["node-1".to_owned()])] {
             (config.bootstrap, config.bootstrap_expect) = (bootstrap, expect);
