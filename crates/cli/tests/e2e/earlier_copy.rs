@@ -1,7 +1,9 @@
 //! The data directory of a single node goes back to an earlier copy. The cluster id, terms and offsets then repeat.
 
 use crate::cluster::free_ports;
+use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must, run, text};
+use crate::preloaded::compile;
 use crate::tail::Events;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
@@ -275,4 +277,46 @@ async fn a_producer_does_not_continue_in_another_history() {
         assert!(write(producer, 1).await.is_err());
         assert_eq!(producer.ended().await, Error::OtherHistory { offset: 0 });
     }
+}
+
+/// Each read of a `.store` file takes 1.5 s while the process is chosen.
+const SLOW_READS: &str = r#"
+#include <string.h>
+
+ssize_t pread64(int file, void *into, size_t bytes, off64_t at) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (is_chosen() && readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".store")) usleep(1500000);
+    return syscall(SYS_pread64, file, into, bytes, at);
+}
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_comparing_its_record() {
+    let dirs = Dirs::new();
+    let library = compile(dirs.dir.path(), SLOW_READS).display().to_string();
+    let start_slow = |name, lines: &[u8]| {
+        let args =
+            ["--bootstrap", "--data-dir", &dirs.path(name), "--rpc-port", &dirs.port, "--http-addr", "127.0.0.1:0"];
+        let node = Node::agent(&args, &[("LD_PRELOAD", &library), ("CHOSEN", &dirs.path(""))]);
+        must(&["produce", "--addr", &node.rpc], lines);
+        std::fs::write(dirs.path(&node.pid().to_string()), "").unwrap();
+        node
+    };
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let node = start_slow("data", b"old\n");
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let producer = cluster.producer(ProducerOptions { delivery_timeout: SOON, ..ProducerOptions::default() });
+    producer.send(Record::default()).await.unwrap().await.unwrap();
+    let mut tail = cluster.tail(Start::Latest);
+    while Metrics::of(&node.http).unwrap().get("tails") == 0.0 {
+        assert!(clock::timeout(Duration::from_secs(5), tail.next()).await.is_err());
+    }
+    node.kill();
+
+    let _node = start_slow("copy", b"new\nnew\nnew\n");
+    assert_eq!(tail.next().await, Err(Error::OtherHistory { offset: 1 }));
+    assert!(producer.send(Record::default()).await.unwrap().await.is_err());
+    assert_eq!(producer.ended().await, Error::OtherHistory { offset: 1 });
 }

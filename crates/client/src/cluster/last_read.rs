@@ -5,13 +5,8 @@
 
 use crate::client::{Client, Start};
 use crate::error::Error;
-use seedlog_api::fingerprint;
 use seedlog_api::v1::{Record, StoredBatch};
-use seedlog_runtime::clock;
-use std::time::Duration;
-
-/// A node waits for the repair of a damaged record, and a client that only compares this record must not wait with it.
-pub(super) const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
+use seedlog_api::{ApiError, fingerprint};
 
 /// Identifies the last record that a tail has read, or the one before its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,13 +30,18 @@ impl LastRead {
         StoredBatch { skip, ..batch.clone() }.decode_records().ok()?.first().map(LastRead::of)
     }
 
-    /// The record before a tail's first one. `None` if there is none, or if the node does not give it now.
-    pub async fn before(start: Start, client: &Client) -> Option<LastRead> {
-        let offset = start.offset()?.checked_sub(1)?;
-        match clock::timeout(BEFORE_WAITS_MAX, client.consume(offset)).await.ok()? {
-            Ok(record) => Some(LastRead::of(&record)),
+    /// The record before a tail's first one. `None` if there is none, or if it cannot be read.
+    ///
+    /// # Errors
+    /// If [another try may read it](may_be_read_later).
+    pub async fn before(start: Start, client: &Client) -> Result<Option<LastRead>, Error> {
+        let Some(offset) = start.offset().and_then(|start| start.checked_sub(1)) else { return Ok(None) };
+        match client.consume(offset).await {
+            Ok(record) => Ok(Some(LastRead::of(&record))),
+            Err(error) if may_be_read_later(&error) => Err(error),
             Err(error) => {
-                (offset < error.out_of_range()?.start).then_some(LastRead { offset, content: None, append_time_ms: 0 })
+                let is_trimmed = error.out_of_range().is_some_and(|kept| offset < kept.start);
+                Ok(is_trimmed.then_some(LastRead { offset, content: None, append_time_ms: 0 }))
             }
         }
     }
@@ -68,4 +68,10 @@ impl LastRead {
         };
         if is_same { Ok(()) } else { Err(Error::OtherHistory { offset: self.offset }) }
     }
+}
+
+/// Whether a client that only compares a record must try again after this error. A damaged record may never come back,
+/// and the client goes on without it.
+pub(super) fn may_be_read_later(error: &Error) -> bool {
+    error.is_passing() && !matches!(error, Error::Server(ApiError::BeingRepaired { .. } | ApiError::Internal { .. }))
 }

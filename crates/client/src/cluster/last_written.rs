@@ -2,14 +2,13 @@
 //!
 //! All partitions share one replicated log. So a log that has a producer's last record has its earlier records, too.
 
-use super::last_read::BEFORE_WAITS_MAX;
+use super::last_read::may_be_read_later;
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
 use crate::topics::present;
 use seedlog_api::ApiError;
 use seedlog_api::v1::StoredBatch;
 use seedlog_records::{Batch, ProducerSequence};
-use seedlog_runtime::clock;
 use std::time::Duration;
 
 /// The last batch that the log has acknowledged to a producer.
@@ -25,8 +24,8 @@ pub(super) struct LastWritten {
 impl LastWritten {
     /// Asks whether the log still has the batch. `client` addresses the topic.
     ///
-    /// A gap: if the log does not know the producer, and the record is trimmed or the caller may not read it, only the
-    /// end of the partition is compared.
+    /// A gap: if the log does not know the producer, and the record is trimmed or damaged, or the caller may not read it,
+    /// only the end of the partition is compared.
     ///
     /// # Errors
     /// [`Error::OtherHistory`] if the log lacks the batch, and those of the calls.
@@ -49,8 +48,10 @@ impl LastWritten {
             return Ok(false);
         }
         let fetch = Fetch { start: Start::Offset(self.offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-        let read = clock::timeout(BEFORE_WAITS_MAX, client.partition(self.partition).fetch_batches(fetch)).await;
-        let Ok(Ok(batches)) = read else { return Ok(true) };
+        let batches = match client.partition(self.partition).fetch_batches(fetch).await {
+            Err(error) if may_be_read_later(&error) => return Err(error),
+            read => read.unwrap_or_default(),
+        };
         let is_own = |stored: &StoredBatch| Batch::producer_of(&stored.batch).is_some_and(|it| it.id == self.after.id);
         Ok(batches.first().is_none_or(is_own))
     }

@@ -1,7 +1,7 @@
 //! Reads a partition as a stream, and continues with another node if one fails.
 
 use super::Cluster;
-use super::last_read::{BEFORE_WAITS_MAX, LastRead};
+use super::last_read::LastRead;
 use super::tries::Tries;
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
@@ -174,7 +174,7 @@ impl ClusterTail {
             }
             match *last {
                 Some(last) => last.check(&client).await?,
-                None => *last = LastRead::before(*start, &client).await,
+                None => *last = LastRead::before(*start, &client).await?,
             }
             client.consume_stream(*start).await
         });
@@ -231,6 +231,6 @@ impl ClusterTail {
 /// soon, as without a leader.
 async fn end_if_empty(client: &Client, start: Start) -> Option<u64> {
     let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-    let kept = clock::timeout(BEFORE_WAITS_MAX, client.fetch_batches(fetch)).await.ok()?.err()?.out_of_range()?;
+    let kept = clock::timeout(Duration::from_secs(1), client.fetch_batches(fetch)).await.ok()?.err()?.out_of_range()?;
     (kept.is_empty() || start != Start::Earliest).then_some(kept.end)
 }

@@ -243,7 +243,7 @@ impl TopicTail {
                     match last.get() {
                         Some(last) if checks => last.check(&client).await?,
                         Some(_) => {}
-                        None => _ = LastRead::before(start, &client).await.map(|before| last.set(before)),
+                        None => _ = LastRead::before(start, &client).await?.map(|before| last.set(before)),
                     }
                     client.fetch_batches(fetch).await
                 }

@@ -30,8 +30,6 @@ use std::time::Duration;
 const NEXT: &str = "next";
 /// Stands for the checksum in the id of a record that was trimmed before the tail began.
 const TRIMMED: &str = "trimmed";
-/// A read waits for the repair of a damaged record, and a tail that starts after this record must not wait with it.
-const BEFORE_WAITS_MAX: Duration = Duration::from_secs(1);
 
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
 
@@ -87,8 +85,9 @@ async fn place(reader: &Reader, cluster: &str, offset: u64) -> Event {
         let offset = offset.checked_sub(1).filter(|before| *before < reader.partition.range().1)?;
         reader.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await.ok()?.record
     };
-    Event::default().id(match clock::timeout(BEFORE_WAITS_MAX, before).await {
-        Ok(Some(record)) => id(&record, cluster, reader.topic_id),
+    // The read fails if the record is trimmed, or if it is damaged and not repaired in time.
+    Event::default().id(match before.await {
+        Some(record) => id(&record, cluster, reader.topic_id),
         _ if (1..=reader.partition.range().0).contains(&offset) => {
             format!("{}@{cluster}/{}/{TRIMMED}", offset - 1, reader.topic_id)
         }
