@@ -18,6 +18,7 @@ use crate::storage::writer::{Queue, Request};
 use seedlog_log::{DamagedSegment, Entry, Examined, OpenError, RepairedSegment, SegmentRepairer};
 use seedlog_runtime::{blocking, clock, select};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -52,14 +53,17 @@ pub struct RepairWorker {
     noted_from: Option<u64>,
     /// A damaged segment needs the repair of the next start.
     needs_restart: bool,
+    /// Copies from peers for one segment, so that their memory does not grow with the number of jobs. They are committed,
+    /// so they stay valid.
+    copies: BTreeMap<u64, Entry>,
 }
 
 /// The repair of one reported entry.
 #[derive(Default)]
 struct Job {
     index: u64,
-    /// Copies from peers. They are committed, so they stay valid.
-    copies: BTreeMap<u64, Entry>,
+    /// The entries of the damaged segment, once they are known. Their reports join this job.
+    segment: Range<u64>,
     turn: usize,
     /// Since when peers answer that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
@@ -91,7 +95,14 @@ pub fn repair_queue(parts: Parts) -> (RepairQueue, RepairWorker) {
     let status = Arc::<RepairStatus>::default();
     (
         RepairQueue { requests, status: status.clone() },
-        RepairWorker { parts, requests: receiver, status, noted_from: None, needs_restart: false },
+        RepairWorker {
+            parts,
+            requests: receiver,
+            status,
+            noted_from: None,
+            needs_restart: false,
+            copies: BTreeMap::new(),
+        },
     )
 }
 
@@ -128,6 +139,7 @@ impl RepairWorker {
             let damaged = !jobs.is_empty();
             self.status.is_unreadable.store(jobs.iter().any(Job::is_unreadable), Ordering::Relaxed);
             if !damaged {
+                self.copies.clear();
                 self.clear_damage_note().await;
             }
             self.status.damaged.send_if_modified(|since| {
@@ -167,6 +179,9 @@ impl RepairWorker {
             Ok(Examined::Sound(same)) => self.adopt(same).await,
             Ok(Examined::Damaged(damaged)) => {
                 let end = damaged.end();
+                if index < end {
+                    job.segment = damaged.first_index()..end;
+                }
                 match self.repair(damaged, job, state).await {
                     Attempt::Repaired if end <= index => Attempt::Retry(format!(
                         "repaired the segment before entry {end} first, to compute the state after it"
@@ -217,11 +232,11 @@ impl RepairWorker {
         let addresses = self.peers_in(state);
         let missing = segment.missing();
         let is_missing = |index: &u64| missing.iter().any(|gap| (gap.from..gap.to).contains(index));
-        job.copies.retain(|index, _| is_missing(index));
+        self.copies.retain(|index, _| is_missing(index));
         for gap in &missing {
             let (mut from, mut before) = (gap.from, gap.before);
             while from < gap.to {
-                if let Some(copy) = job.copies.get(&from) {
+                if let Some(copy) = self.copies.get(&from) {
                     (from, before) = (from + 1, Some(copy.id));
                     continue;
                 }
@@ -231,7 +246,7 @@ impl RepairWorker {
                     self.note_damage(segment.first_index()).await;
                 }
                 match self.fetch(&query, &addresses, job).await {
-                    Ok(entries) => job.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry))),
+                    Ok(entries) => self.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry))),
                     Err(_) if addresses.is_empty() => {
                         self.count_abandoned();
                         return Err(Attempt::Failed(format!("{about}; this node knows no peer")));
@@ -254,7 +269,7 @@ impl RepairWorker {
     /// Writes a new segment from the sound entries and the copies, and puts it in place of the damaged one.
     async fn replace(&mut self, segment: Box<DamagedSegment>, damaged: &str, job: &mut Job) -> Attempt {
         let store = segment.store();
-        let copies = std::mem::take(&mut job.copies);
+        let copies = std::mem::take(&mut self.copies);
         let entries = copies.len() as u64;
         let (repaired, copies) = blocking(move || (segment.rewrite(&copies), copies)).await;
         match repaired {
@@ -275,7 +290,7 @@ impl RepairWorker {
                 Attempt::Retry(format!("{damaged}: {bad}"))
             }
             Err(error) => {
-                job.copies = copies;
+                self.copies = copies;
                 Attempt::Retry(format!("{damaged}, and the repaired copy cannot be written: {error}"))
             }
         }
@@ -349,12 +364,26 @@ impl RepairWorker {
 }
 
 fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) {
-    match jobs.iter_mut().find(|job| job.index == index) {
+    match jobs.iter_mut().find(|job| job.index == index || job.segment.contains(&index)) {
         Some(job) => {
             // Readers give up after some seconds, and a job may last for days.
             job.waiters.retain(|waiter| !waiter.is_closed());
             job.waiters.push(answer);
         }
         None => jobs.push(Job { index, waiters: vec![answer], ..Job::default() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reports_of_one_segment_share_a_job_that_forgets_readers_who_have_gone() {
+        let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
+        for index in [0, 5, 9, 10] {
+            add_job(&mut jobs, RepairRequest { index, answer: oneshot::channel().0 });
+        }
+        assert_eq!(Vec::from_iter(jobs.iter().map(|job| (job.index, job.waiters.len()))), [(5, 1), (10, 1)]);
     }
 }
