@@ -6,12 +6,13 @@ use crate::node::Node;
 use crate::produce::ENTRY_OVERHEAD_BYTES;
 use crate::storage::disk_space::{Full, Reservation};
 use crate::storage::reserved::Reserved;
-use crate::types::{Payload, RaftEntry, TypeConfig};
+use crate::types::{Payload, RaftEntry, TypeConfig, entry_id};
 use crate::wire;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use seedlog_api::raft_v1 as v1;
+use seedlog_log::EntryId;
 use seedlog_runtime::{buggify, clock};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -119,7 +120,7 @@ fn accept(
             }
             // The log store must never meet a full disk, because a failed write stops the node.
             let bytes = request.entries.iter().map(bytes_of).sum();
-            let reserved = match reserve_space(&node, &request.entries, bytes, use_reserve).await {
+            let reserved = match reserve_space(&node, lacking(&node, &request.entries), use_reserve).await {
                 Ok(reserved) => reserved,
                 Err(full) => {
                     let Full { wanted_bytes, free_bytes, reserve_bytes } = full;
@@ -144,17 +145,25 @@ fn accept(
     })
 }
 
+/// The entries that this node may have to write. A new leader looks for the end of a follower's log with entries that the
+/// follower has, and a full disk must not refuse these.
+fn lacking<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
+    let shared = node.log_store().shared();
+    let (last, committed) = (shared.recent().last(), shared.committed().map(|it| it.index));
+    // Two logs with an entry of one term are equal up to that entry (the Log Matching Property of Raft).
+    let is_here = |entry: &RaftEntry| {
+        let EntryId { term, index } = entry_id(&entry.log_id);
+        last.is_some_and(|last| index <= last.index && (term == last.term || Some(index) <= committed))
+    };
+    &entries[entries.iter().rposition(is_here).map_or(0, |at| at + 1)..]
+}
+
 /// Reserves disk space. A heartbeat needs none. Entries without records may use the reserve.
-async fn reserve_space(
-    node: &Node,
-    entries: &[RaftEntry],
-    bytes: usize,
-    use_reserve: bool,
-) -> Result<Option<Reservation>, Full> {
+async fn reserve_space(node: &Node, entries: &[RaftEntry], use_reserve: bool) -> Result<Option<Reservation>, Full> {
     if entries.is_empty() {
         return Ok(None);
     }
-    let all = (bytes + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
+    let all = (entries.iter().map(bytes_of).sum::<usize>() + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
     let use_reserve = use_reserve || entries.iter().filter(|entry| needs_space(entry)).all(relocates);
     let reserved = match entries.iter().any(needs_space) {
         true => node.disk_space().reserve_replicated(all, use_reserve).await,

@@ -353,6 +353,26 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
 }
 
 #[tokio::test]
+async fn a_cluster_with_equal_logs_trims_after_a_restart_on_full_disks() {
+    let machines = cluster().await;
+    for offset in 0..20 {
+        assert_eq!(machines[0].produce("record").await, offset);
+    }
+    for machine in &machines {
+        machine.read(19).await;
+    }
+    clock::sleep(Duration::from_secs(1)).await;
+    for machine in &machines {
+        machine.kill();
+        machine.disk.set_space_bytes(Some(machine.disk.used_bytes() + RESERVE_BYTES / 5));
+        Handle::current().restart(machine.id);
+    }
+    let machine = &machines[leader(&machines).await];
+    let (node, host) = (machine.node().await, Handle::current().get_node(machine.id).unwrap());
+    assert_eq!(host.spawn(async move { node.default_partition().trim(20).await.unwrap() }).await.unwrap(), 20);
+}
+
+#[tokio::test]
 async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_space() {
     let machines = cluster().await;
     assert_eq!(machines[0].produce("record 0").await, 0);
