@@ -6,10 +6,12 @@ use crate::node::{Node, SOON, must, run, text};
 use crate::preloaded::compile;
 use crate::tail::Events;
 use futures_util::future::{join, join_all};
-use seedlog_client::{Cluster, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
+use seedlog_client::{Cluster, Consumer, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
 use seedlog_runtime::clock;
 use std::process::Command;
 use std::time::Duration;
+
+const SESSION: Duration = Duration::from_secs(2);
 
 /// The data directories `data` and `copy`, whose nodes use one port in turn.
 struct Dirs {
@@ -213,7 +215,6 @@ async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_aga
     the_group_loses_its_offsets(false).await;
 }
 
-/// Two members begin together on one partition. Only one of them goes on: its owner, or the other one.
 async fn the_group_loses_its_offsets(owner_goes_on: bool) {
     let dirs = Dirs::new();
     let append = |name: &str, line: &[u8]| {
@@ -225,17 +226,10 @@ async fn the_group_loses_its_offsets(owner_goes_on: bool) {
     dirs.copy();
     append("copy", b"new\n");
     let node = dirs.start("data");
-    let session_timeout = Duration::from_secs(2);
-    let options = ConsumerOptions { start: Start::Latest, session_timeout, ..ConsumerOptions::default() };
-    let cluster = Cluster::connect([&node.rpc]).unwrap();
-    let mut members = join_all([(); 2].map(|()| async { cluster.consumer("g", options.clone()).await.unwrap() })).await;
-    while !members.iter().all(|member| member.is_at_end()) {
-        join_all(members.iter_mut().map(|it| clock::timeout(Duration::from_millis(50), it.poll(1)))).await;
-    }
+    let mut member = one_of_two_members(&node, owner_goes_on).await;
     node.kill();
-    let mut member = members.into_iter().find(|member| member.partitions().is_empty() != owner_goes_on).unwrap();
     // After the end of its session, the member reads nothing before it has joined again.
-    clock::sleep(session_timeout).await;
+    clock::sleep(SESSION).await;
 
     let _node = dirs.start("copy");
     let first = async {
@@ -319,4 +313,31 @@ async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_comparing_its_recor
     assert_eq!(tail.next().await, Err(Error::OtherHistory { offset: 1 }));
     assert!(producer.send(Record::default()).await.unwrap().await.is_err());
     assert_eq!(producer.ended().await, Error::OtherHistory { offset: 1 });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_partitions_notices_another_history() {
+    let dirs = Dirs::new();
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let node = dirs.start("data");
+    must(&["produce", "--addr", &node.rpc], b"old\n");
+    let mut member = one_of_two_members(&node, false).await;
+    node.kill();
+
+    let node = dirs.start("copy");
+    must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
+    let ended = Err(TailError { partition: None, error: Error::OtherHistory { offset: 0 } });
+    clock::timeout(SOON, async { while member.poll(1).await != ended {} }).await.unwrap();
+}
+
+/// Two members begin together at the end of one partition. Returns its owner, or the other one.
+async fn one_of_two_members(node: &Node, is_owner: bool) -> Consumer {
+    let options = ConsumerOptions { start: Start::Latest, session_timeout: SESSION, ..ConsumerOptions::default() };
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let mut members = join_all([(); 2].map(|()| async { cluster.consumer("g", options.clone()).await.unwrap() })).await;
+    while !members.iter().all(|member| member.is_at_end()) {
+        join_all(members.iter_mut().map(|it| clock::timeout(Duration::from_millis(50), it.poll(1)))).await;
+    }
+    members.into_iter().find(|member| member.partitions().is_empty() != is_owner).unwrap()
 }

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::last_read::LastRead;
-use crate::client::Client;
+use crate::client::{Client, Start};
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
 use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset, Record};
@@ -21,6 +21,14 @@ impl Cluster {
     /// [`LastRead::check`] at any node, for a member that joins again.
     pub(crate) async fn check_last_read(self, last: LastRead) -> Result<(), Error> {
         self.ask(|client| async move { last.check(&client).await }, Duration::ZERO, false).await
+    }
+
+    /// The topic's newest record and its partition. A history with this record has all records before it.
+    pub(crate) async fn newest_record(&self) -> Result<Option<(u32, LastRead)>, Error> {
+        let ends = (0..).zip(self.info().await?.partitions).filter(|(_, end)| end.next_offset > 0);
+        let Some((partition, end)) = ends.max_by_key(|(_, end)| end.last_time_ms) else { return Ok(None) };
+        let read = |client| async move { LastRead::before(Start::Offset(end.next_offset), &client).await };
+        Ok(self.partition(partition).ask(read, Duration::ZERO, false).await?.map(|last| (partition, last)))
     }
 
     /// As [`Cluster::commit_offsets`], if the partition still has the record `last`. Each try checks again.

@@ -195,6 +195,12 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     if let Some((partition, last)) = newest {
         shared.cluster.partition(partition).check_last_read(last).await?;
     }
+    // The member may go on from these offsets later, also in partitions of which it has read nothing.
+    if start != Start::Earliest
+        && let Some((partition, last)) = shared.cluster.newest_record().await?
+    {
+        shared.note_seen(partition, last);
+    }
     let is_new = partitions.iter().all(|found| found.offset.is_none());
     let start = if is_new { start } else { Start::Earliest };
     let mut reached = shared.progress.borrow().reached.clone();
