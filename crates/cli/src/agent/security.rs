@@ -4,6 +4,7 @@ use super::error::BadSetting;
 use super::layers::Set;
 use super::settings::Settings;
 use super::source::Source;
+use crate::host_port::HostPort;
 use crate::moment;
 use seedlog_agent::{Config, watch_gossip_keys};
 use seedlog_auth::{Acl, Action, Files, Identity};
@@ -98,7 +99,9 @@ impl Security {
         let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
         let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
         let acl = Acl::open(disk.clone(), Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
-        config.tls = Some(ServerTls::open(disk, server, config.rpc_host(), subject_of, only_nodes(acl.clone())).await?);
+        let outside = config.client_addrs.as_ref().and_then(|addrs| addrs.of(&config.node_name));
+        let hosts = (config.rpc_host(), outside.and_then(|addr| addr.parse().ok()).map(|addr: HostPort| addr.host));
+        config.tls = Some(ServerTls::open(disk, server, hosts, subject_of, only_nodes(acl.clone())).await?);
         config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())).followed());
         config.acl = Some(acl);
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {

@@ -2,6 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use x509_parser::certificate::X509Certificate;
@@ -46,18 +47,42 @@ pub fn server_certificate_fault() -> Option<&'static str> {
 /// As [`note`], for the chain that the server shows.
 pub fn note_server(chain: &[CertificateDer<'_>]) {
     note("server", chain);
-    if let Some(Ok((_, own))) = chain.first().map(|own| X509Certificate::from_der(own)) {
-        let is_for_servers = own.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
-        let names = own.subject_alternative_name().ok().flatten();
-        let is_host = |name: &GeneralName<'_>| matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_));
-        let faults = [
-            (!is_for_servers, "is not for servers"),
-            (own.is_ca(), "is that of a CA"),
-            (!names.is_some_and(|names| names.value.general_names.iter().any(is_host)), "names no host"),
-        ];
-        let fault = faults.into_iter().find_map(|(applies, fault)| applies.then_some(fault));
-        *SERVER.lock().expect("no holder panics") = (own.validity().not_before.timestamp(), fault);
-    }
+    *SERVER.lock().expect("no holder panics") = start_and_fault(chain);
+}
+
+/// Why every caller refuses a server with this chain now. The text continues "the certificate".
+pub fn fault_now(chain: &[CertificateDer<'_>]) -> Option<&'static str> {
+    let ((from, fault), now) = (start_and_fault(chain), (crate::clock::wall_ms() / 1000).cast_signed());
+    let has_expired = chain.iter().filter_map(expiry).any(|second| second < now);
+    fault.or((from > now).then_some("is not valid yet")).or(has_expired.then_some("has expired"))
+}
+
+/// The Unix time from which the whole chain is valid, and the fault of a server's certificate that no time corrects.
+fn start_and_fault(chain: &[CertificateDer<'_>]) -> (i64, Option<&'static str>) {
+    let Some(own) = chain.first().and_then(parsed) else { return (0, None) };
+    let is_for_servers = own.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
+    let faults = [
+        (!is_for_servers, "is not for servers"),
+        (own.is_ca(), "is that of a CA"),
+        (hosts_of(chain).is_empty(), "names no host"),
+    ];
+    let from = chain.iter().filter_map(parsed).map(|it| it.validity().not_before.timestamp()).max();
+    (from.unwrap_or_default(), faults.into_iter().find_map(|(applies, fault)| applies.then_some(fault)))
+}
+
+/// A host for each name and IP address of the chain's first certificate.
+pub fn hosts_of(chain: &[CertificateDer<'_>]) -> Vec<String> {
+    let host = |name: &GeneralName<'_>| match *name {
+        GeneralName::DNSName(name) => Some(name.replace('*', "any")),
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok().map(|ip| ip.to_string())
+        }
+        _ => None,
+    };
+    let own = chain.first().and_then(parsed);
+    let names = own.as_ref().and_then(|own| own.subject_alternative_name().ok().flatten());
+    names.map(|names| names.value.general_names.iter().filter_map(host).collect()).unwrap_or_default()
 }
 
 /// Notes that the `certificates` of a file are in use from now on.
@@ -72,5 +97,9 @@ pub fn count_rejected() {
 }
 
 fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
-    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed.validity().not_after.timestamp())
+    parsed(certificate).map(|parsed| parsed.validity().not_after.timestamp())
+}
+
+fn parsed<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
+    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
 }

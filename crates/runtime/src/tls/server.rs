@@ -1,7 +1,7 @@
 //! The server's side: which certificate it shows, and which clients it accepts.
 
 use super::client::Accepts;
-use super::expiry;
+use super::expiry::{self, hosts_of};
 use super::faults::server_fault;
 use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
 use crate::clock;
@@ -54,15 +54,16 @@ pub(super) struct Current {
 
 impl ServerTls {
     /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
-    /// use the new content. If it is broken, or if other nodes accept this server at `host` and would refuse it with the
-    /// new content, they use the old content, and an error is logged. `peers_accept` is what other nodes demand.
+    /// use the new content. If it is broken, or if callers accept this server and would refuse it with the new content,
+    /// they use the old content, and an error is logged. Other nodes call `host`, and demand `peers_accept`. Clients may
+    /// also call `client_host`.
     ///
     /// # Errors
     /// If a file cannot be used.
     pub async fn open(
         disk: Arc<dyn Disk>,
         files: ServerFiles,
-        host: String,
+        (host, client_host): (String, Option<String>),
         name_of: NameOf,
         peers_accept: Accepts,
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
@@ -74,7 +75,12 @@ impl ServerTls {
             tracing::warn!("other nodes refuse this node: the certificate {} {fault}", files.own.cert.display());
         }
         let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
-        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, host, peers_accept)));
+        drop(crate::spawn(reload(
+            Arc::downgrade(&tls),
+            watched,
+            [host].into_iter().chain(client_host).collect(),
+            peers_accept,
+        )));
         Ok(tls)
     }
 
@@ -95,7 +101,7 @@ impl ServerTls {
     }
 }
 
-async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String, peers_accept: Accepts) {
+async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<String>, peers_accept: Accepts) {
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {
@@ -103,7 +109,7 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, host: String, p
             Some(read) => clock::timeout(CHECK_AGAIN, watched.changed()).await.map_or((read, false), |new| (new, true)),
         };
         let Some(tls) = tls.upgrade() else { return };
-        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &host, &peers_accept);
+        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &hosts, &peers_accept);
         let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
         watched.note_rejection(next.as_ref().err());
         match next {
@@ -128,27 +134,36 @@ impl Current {
         server_fault(&self.chain, self.peer_roots.clone(), &files.peer_ca, host)
     }
 
-    /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate.
+    /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate. The first of the
+    /// `hosts` is the one that other nodes call.
     fn may_replace(
         &self,
         old: &Current,
         files: &ServerFiles,
-        host: &str,
+        hosts: &[String],
         peers_accept: &Accepts,
     ) -> Result<(), BadTlsFile> {
-        let why = match (old.fault(files, host), self.fault(files, host)) {
-            (Ok(None), Ok(Some(_))) if self.chain == old.chain => {
-                return Err(files::other_ca(&files.peer_ca, &files.own));
+        let was_accepted = |host: &&String| matches!(old.fault(files, host), Ok(None));
+        let fault_at = |host: &String| self.fault(files, host).ok().flatten();
+        let mut fault = hosts.iter().filter(was_accepted).find_map(fault_at);
+        if !hosts.iter().any(|host| was_accepted(&host)) {
+            // The node does not know which of the old names its clients call, so one of them must stay.
+            let faults: Option<Vec<_>> = hosts_of(&old.chain).iter().filter(was_accepted).map(fault_at).collect();
+            fault = faults.and_then(|faults| faults.into_iter().next());
+        }
+        if self.chain == old.chain {
+            return fault.map_or(Ok(()), |_| Err(files::other_ca(&files.peer_ca, &files.own)));
+        }
+        // Clients may trust a CA that this node does not have. These faults count for them, too.
+        let for_all = expiry::fault_now(&self.chain).filter(|_| expiry::fault_now(&old.chain).is_none());
+        let why = match fault.or(for_all.map(str::to_owned)) {
+            Some(fault) => Some(format!("the certificate {fault}")),
+            None if was_accepted(&&hosts[0]) && peers_accept(&old.chain[0]).is_ok() => {
+                peers_accept(&self.chain[0]).err()
             }
-            _ if self.chain == old.chain => return Ok(()),
-            (Ok(None), Ok(Some(fault))) => format!("the certificate {fault}"),
-            (Ok(None), _) => match (peers_accept(&old.chain[0]), peers_accept(&self.chain[0])) {
-                (Ok(()), Err(why)) => why,
-                _ => return Ok(()),
-            },
-            _ => return Ok(()),
+            None => None,
         };
-        Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why })
+        why.map_or(Ok(()), |why| Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why }))
     }
 
     /// The metrics show the certificates only if `check` accepts them.
