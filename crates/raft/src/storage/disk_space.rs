@@ -4,8 +4,8 @@
 //! A vote replaces the previous vote. Blank entries and membership changes use up the reserve: each new leader appends
 //! one blank entry. So a follower also refuses them when only the last eighth of the reserve is left, and the leader
 //! treats it like an unreachable node until there is space. A leader itself appends one entry of some hundred bytes for
-//! each election that it wins, and the commands of administrators, which leave at least the last sixteenth. Of the
-//! default reserve, that is 4 MiB, and enough for hours of elections.
+//! each election that it wins, and the commands of administrators, which leave the last sixteenth, at most 4 MiB.
+//! That is enough for hours of elections.
 //! [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from taking the reserve.
 
 use seedlog_runtime::clock::{self, Instant};
@@ -27,6 +27,8 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// The last part of the reserve is an eighth of it.
 const LAST_PART: u64 = 8;
+/// What commands leave of the reserve does not grow with a reserve above this size.
+const KEPT_OF_MAX: u64 = 64 << 20;
 /// How many threads measure the free space for reservations at once.
 const MEASURING_MAX: usize = 4;
 
@@ -166,7 +168,7 @@ impl DiskSpace {
         kept_sixteenths: u64,
         bytes: u64,
     ) -> Result<Reservation, Full> {
-        self.reserve_beyond(self.reserve_bytes / 16 * kept_sixteenths, bytes).await
+        self.reserve_beyond(self.reserve_bytes.min(KEPT_OF_MAX) / 16 * kept_sixteenths, bytes).await
     }
 
     /// `Some` while the leader's last records would still not fit, with whether this node has refused them.
