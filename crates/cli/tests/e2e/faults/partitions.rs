@@ -129,6 +129,10 @@ fn a_leader_whose_followers_answer_too_late_is_not_ready() {
             });
         }
         let is_named = |server: &seedlog_client::Server| server.not_ready.contains("entries do not reach");
-        eventually("it says why", || cluster.servers(leader)?.into_iter().find(is_named));
+        // If the heartbeats wait behind the entries for too long, the followers elect another leader.
+        let is_other_leader = |server: &seedlog_client::Server| server.is_leader && server.name != cluster.name(leader);
+        eventually("it says why", || {
+            cluster.servers(leader)?.into_iter().find(|it| is_named(it) || is_other_leader(it))
+        });
     });
 }
