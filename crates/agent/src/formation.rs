@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a node listens before it begins a cluster. If all founders lost their disks, the nodes that joined later
-/// know their addresses: they ask there every 4 to 6 s whether they are back.
+/// know the founders' addresses, and ask there every 4 to 6 s.
 const LISTEN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]

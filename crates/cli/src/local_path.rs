@@ -15,7 +15,7 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
         )));
     }
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
-    // The files there belong to the node, and go with it.
+    // Other files in a node's log would be lost with the node's data directory.
     let real = resolved(&path);
     match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
         Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),

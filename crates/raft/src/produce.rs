@@ -222,7 +222,7 @@ impl Node {
     ) -> Result<(OwnedSemaphorePermit, Option<Place>), ProduceError> {
         let deadline = clock::now() + self.config().leader_wait_max;
         let memory = self.reserve_memory(command, payload).await?;
-        // What frees disk space does not wait behind records. What full disks keep out gets its error without a wait.
+        // A command that frees disk space does not wait behind records. Nor does an entry that full disks will refuse.
         let frees = may_use_reserve(command, payload) || is_relocation(command, payload);
         let waits = !frees && self.monitor().blocked_by_full_disks().is_none();
         Ok((memory, if waits { Some(self.enter_backlog(payload, deadline).await?) } else { None }))

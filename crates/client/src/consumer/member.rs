@@ -239,7 +239,7 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
         progress.partitions.extend(positions);
         progress.reached = reached;
     });
-    // Such a member only remembers the start, in case the group loses its offsets.
+    // A member without partitions only remembers the start, in case the group loses its offsets.
     if added.is_empty() {
         return Ok(starts);
     }

@@ -77,7 +77,8 @@ struct Job {
 }
 
 impl Job {
-    /// Damage may hit a repaired segment once by chance. If it does so twice, the disk fails.
+    /// Damage may hit a repaired segment once by chance. If it does so twice, or if the files do not open
+    /// again and again, the disk fails.
     fn is_unreadable(&self) -> bool {
         self.in_vain >= 2 || self.unopened >= 10
     }

@@ -27,7 +27,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 
 /// The last part of the reserve is an eighth of it.
 const LAST_PART: u64 = 8;
-/// What commands leave of the reserve does not grow with a reserve above this size.
+/// For the space that commands must leave free, a larger reserve counts as this size.
 const KEPT_OF_MAX: u64 = 64 << 20;
 /// How many threads measure the free space for reservations at once.
 const MEASURING_MAX: usize = 4;
