@@ -13,9 +13,10 @@ use crate::peer::Applied;
 use crate::peer::budget::payload_bytes_max;
 use crate::responder::Responder;
 use crate::stop::StopReason;
-use crate::storage::disk_space::Full;
+use crate::storage::disk_space::{Full, Reservation};
+use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, kept_sixteenths, may_use_reserve};
+use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, may_use_reserve, purpose};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -258,27 +259,9 @@ impl Node {
         mut memory: OwnedSemaphorePermit,
         place: Option<Place>,
     ) -> Result<Pending, ProduceError> {
-        let bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
-        let full = |Full { wanted_bytes, free_bytes, reserve_bytes }| ProduceError::DiskFull {
-            wanted_bytes,
-            free_bytes,
-            reserve_bytes,
-        };
-        let disk_space = if may_use_reserve(command, &payload) {
-            match kept_sixteenths(&payload) {
-                Some(kept) => Some(self.disk_space().reserve_for_command(kept, bytes).await.map_err(full)?),
-                None => None,
-            }
-        } else if is_relocation(command, &payload) {
-            Some(self.disk_space().reserve_to_free(bytes).await.map_err(full)?)
-        } else if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes, .. }) =
-            self.monitor().blocked_by_full_disks()
-        {
-            // The records could not be committed, and a trim would wait behind them.
-            return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
-        } else {
-            let count = |_: &Full| self.group.disk_full_refusals.send_modify(|count| *count += 1);
-            Some(self.disk_space().reserve(bytes).await.inspect_err(count).map_err(full)?)
+        let disk_space = match purpose(command, &payload) {
+            Some(purpose) => Some(self.reserve_disk(purpose, (payload.len() + ENTRY_OVERHEAD_BYTES) as u64).await?),
+            None => None,
         };
         self.check_running()?;
         let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place);
@@ -289,6 +272,28 @@ impl Node {
             // openraft did not accept the proposal.
             Err(fatal) => Err(ProduceError::Stopped(self.stopped_by(&fatal))),
         }
+    }
+
+    /// Reserves space on this leader's disk, if the followers that it needs have space, too.
+    async fn reserve_disk(&self, purpose: Purpose, bytes: u64) -> Result<Reservation, ProduceError> {
+        if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes, .. }) = self.monitor().blocked_by_full_disks() {
+            match purpose {
+                // The records could not be committed, and a trim would wait behind them.
+                Purpose::Records => return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }),
+                Purpose::TopicChange | Purpose::Trim if purpose.room_bytes(free_bytes, reserve_bytes) <= bytes => {
+                    let reserve_bytes = purpose.kept_bytes(reserve_bytes);
+                    return Err(ProduceError::DiskFull { wanted_bytes: bytes, free_bytes, reserve_bytes });
+                }
+                // The relocation has chosen its size by the followers' room.
+                _ => {}
+            }
+        }
+        self.disk_space().reserve(purpose, bytes).await.map_err(|Full { wanted_bytes, free_bytes, reserve_bytes }| {
+            if purpose == Purpose::Records {
+                self.group.disk_full_refusals.send_modify(|count| *count += 1);
+            }
+            ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
+        })
     }
 
     fn pending(&self, answer: Answer, reserved: Reserved) -> Pending {

@@ -9,7 +9,7 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
 use crate::peer::stuck::Stuck;
-use crate::storage::disk_space::room_to_free;
+use crate::storage::reserve::Purpose;
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
@@ -341,7 +341,7 @@ fn fullest_needed(
         return None;
     }
     let mut disks = Vec::from_iter(full);
-    disks.sort_by_key(|(_, disk)| Reverse(room_to_free(disk.free_bytes, disk.reserve_bytes)));
+    disks.sort_by_key(|(_, disk)| Reverse(Purpose::Freeing.room_bytes(disk.free_bytes, disk.reserve_bytes)));
     disks
         .into_iter()
         .find(|(node_id, _)| missing.remove(node_id) && is_majority_without(&missing))

@@ -10,7 +10,7 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
 use crate::produce::Pending;
-use crate::storage::disk_space::room_to_free;
+use crate::storage::reserve::Purpose;
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{
@@ -128,8 +128,8 @@ impl Relocator {
 
         let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
         let needed_bytes = needs.iter().map(|need| need.bytes).fold(0, u64::saturating_add);
-        let rooms = follower.iter().map(|full| room_to_free(full.free_bytes, full.reserve_bytes));
-        let room_bytes = rooms.fold(room_to_free(free_bytes, config.reserve_bytes), u64::min);
+        let rooms = follower.iter().map(|full| Purpose::Freeing.room_bytes(full.free_bytes, full.reserve_bytes));
+        let room_bytes = rooms.fold(Purpose::Freeing.room_bytes(free_bytes, config.reserve_bytes), u64::min);
         if needed_bytes > room_bytes {
             return Ok(Step::Idle(held_back(Obstacle::NoRoom { needed_bytes, room_bytes }, sizes)));
         }

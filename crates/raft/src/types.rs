@@ -1,6 +1,7 @@
 //! The types of openraft as seedlog uses them, and their conversion to and from entries of the log.
 
 use crate::rt::Rt;
+use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
 use bytes::Bytes;
 use derive_more::Display;
@@ -82,14 +83,18 @@ pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
     command && !Command::decode(payload).is_ok_and(is_bounded)
 }
 
-/// How many sixteenths of the disk's reserve a leader keeps from a command that an administrator can repeat without end.
-/// So changes of topics leave space for trims, and trims leave space for the deletion of a topic and for a start.
-pub fn kept_sixteenths(payload: &[u8]) -> Option<u64> {
+/// The purpose for which a leader reserves disk space for an entry. `None` for a command that it always takes, because an
+/// administrator cannot repeat it without end.
+pub fn purpose(command: bool, payload: &[u8]) -> Option<Purpose> {
+    if !command {
+        return Some(Purpose::Records);
+    }
     match Command::decode(payload).ok()? {
-        Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(3),
+        Command::Relocate(_) => Some(Purpose::Freeing),
+        Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(Purpose::TopicChange),
         // A node proposes an empty trim when it has lost the end of its log.
-        Command::Trim(points) if !points.is_empty() => Some(1),
-        _ => None,
+        Command::Trim(points) if !points.is_empty() => Some(Purpose::Trim),
+        other => other.comes_from_clients().then_some(Purpose::Records),
     }
 }
 

@@ -319,7 +319,7 @@ async fn changes_of_topics_and_trims_leave_a_part_of_the_reserve() {
     let set = || Command::SetTopic { topic: 0, change: Default::default() };
     let trim = || Command::Trim(vec![(0, 1)]);
     let is_refused = async |command| matches!(node.submit_command(command).await, Err(ProduceError::DiskFull { .. }));
-    for (sixteenths, refused) in [(4, [false, false]), (2, [true, false]), (1, [true, true])] {
+    for (sixteenths, refused) in [(4, [false, false]), (3, [true, false]), (2, [true, true])] {
         let free_bytes = (64 << 20) / 16 * sixteenths;
         disk.set_space_bytes(Some(disk.used_bytes() + free_bytes));
         while node.monitor().disk_free_bytes().is_none_or(|measured| measured > free_bytes) {

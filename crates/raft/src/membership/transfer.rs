@@ -8,6 +8,7 @@
 use crate::error::ChangeError;
 use crate::node::Node;
 use crate::status::{Member, Role, Status};
+use crate::storage::reserve::Purpose;
 use seedlog_runtime::{blocking, clock, select};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -141,7 +142,7 @@ async fn transfer_from_damaged_log(node: &Node) {
 async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
     // There may be free space again, or another leader.
     if node.monitor().status().role != Role::Leader
-        || node.disk_space().reserve(node.config().produce_bytes_max as u64).await.is_ok()
+        || node.disk_space().reserve(Purpose::Records, node.config().produce_bytes_max as u64).await.is_ok()
     {
         *has_warned = false;
         return;

@@ -2,12 +2,12 @@
 //! the node refuses records early, and keeps a reserve for votes, blank entries, membership changes and trims.
 //!
 //! A vote replaces the previous vote. Blank entries and membership changes use up the reserve: each new leader appends
-//! one blank entry. So a follower also refuses them when only the last eighth of the reserve is left, and the leader
+//! one blank entry. So a follower also refuses them when only the last part of the reserve is left, and the leader
 //! treats it like an unreachable node until there is space. A leader itself appends one entry of some hundred bytes for
-//! each election that it wins, and the commands of administrators, which leave the last sixteenth, at most 4 MiB.
-//! That is enough for hours of elections.
+//! each election that it wins, and the commands of administrators. [`Purpose`] says what each of them leaves free.
 //! [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from taking the reserve.
 
+use super::reserve::Purpose;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::Disk;
 use std::path::PathBuf;
@@ -25,10 +25,6 @@ const RECENT: Duration = Duration::from_secs(60);
 /// The pause between two probes.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// The last part of the reserve is an eighth of it.
-const LAST_PART: u64 = 8;
-/// For the space that commands must leave free, a larger reserve counts as this size.
-const KEPT_OF_MAX: u64 = 64 << 20;
 /// How many threads measure the free space for reservations at once.
 const MEASURING_MAX: usize = 4;
 
@@ -37,7 +33,7 @@ pub struct DiskSpace {
     dir: PathBuf,
     reserve_bytes: u64,
     measured: Mutex<Option<Measurement>>,
-    /// The leader's last records that did not fit beside the reserve: their bytes, and whether this node refused them.
+    /// The leader's last entries that did not fit beside the reserve: their bytes, and whether this node refused them.
     excess: Mutex<Option<(u64, bool)>>,
     measuring: Arc<Semaphore>,
     /// When the running probe began.
@@ -70,16 +66,6 @@ pub struct Full {
     pub wanted_bytes: u64,
     pub free_bytes: u64,
     pub reserve_bytes: u64,
-}
-
-/// How many bytes a node takes of entries that come before a trim, or that relocate records: all but a quarter of the
-/// reserve.
-pub fn room_to_free(free_bytes: u64, reserve_bytes: u64) -> u64 {
-    free_bytes.saturating_sub(last_quarter(reserve_bytes))
-}
-
-fn last_quarter(reserve_bytes: u64) -> u64 {
-    2 * (reserve_bytes / LAST_PART)
 }
 
 impl DiskSpace {
@@ -129,49 +115,21 @@ impl DiskSpace {
         (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
     }
 
-    /// Reserves space for records.
-    ///
-    /// # Errors
-    /// [`Full`] if the records do not fit beside the reserve and all earlier reservations.
-    pub async fn reserve(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        self.reserve_beyond(self.reserve_bytes, bytes).await
-    }
-
     /// Reserves space for a leader's records. With `use_reserve`, they may take three quarters of the reserve.
     ///
     /// # Errors
     /// [`Full`] if the records do not fit.
     pub async fn reserve_replicated(self: &Arc<DiskSpace>, bytes: u64, use_reserve: bool) -> Result<Reservation, Full> {
-        let mut reserved = self.reserve(bytes).await;
+        let mut reserved = self.reserve(Purpose::Records, bytes).await;
         let wanted_bytes = reserved.as_ref().err().map(|full| full.wanted_bytes);
         if reserved.is_err() && use_reserve {
-            reserved = self.reserve_to_free(bytes).await;
+            reserved = self.reserve(Purpose::Freeing, bytes).await;
         }
         *self.excess.lock().expect("no holder panics") = wanted_bytes.map(|bytes| (bytes, reserved.is_err()));
         reserved
     }
 
-    /// Reserves space for entries that must be written before space can be freed: see [`room_to_free`].
-    ///
-    /// # Errors
-    /// [`Full`] if the entries do not fit.
-    pub async fn reserve_to_free(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        self.reserve_beyond(last_quarter(self.reserve_bytes), bytes).await
-    }
-
-    /// Reserves space for an administrator's command, which may use the reserve except `kept_sixteenths` of it.
-    ///
-    /// # Errors
-    /// [`Full`] if the command does not fit.
-    pub async fn reserve_for_command(
-        self: &Arc<DiskSpace>,
-        kept_sixteenths: u64,
-        bytes: u64,
-    ) -> Result<Reservation, Full> {
-        self.reserve_beyond(self.reserve_bytes.min(KEPT_OF_MAX) / 16 * kept_sixteenths, bytes).await
-    }
-
-    /// `Some` while the leader's last records would still not fit, with whether this node has refused them.
+    /// `Some` while the leader's last entries would still not fit, with whether this node has refused them.
     pub fn shortage(&self) -> Option<(Full, bool)> {
         let (wanted_bytes, refused) = (*self.excess.lock().expect("no holder panics"))?;
         let free_bytes = (*self.measured.lock().expect("no holder panics"))?.free_bytes;
@@ -184,9 +142,13 @@ impl DiskSpace {
     /// # Errors
     /// [`Full`] if only the last part of the reserve is free.
     pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        let reserved = self.reserve_beyond(self.reserve_bytes / LAST_PART, bytes).await;
+        let reserved = self.reserve(Purpose::Following, bytes).await;
+        // The leader must learn that its commands use up this node's reserve, although it sends no records.
+        let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes);
+        let mut excess = self.excess.lock().expect("no holder panics");
         // The refused records would have come before these entries, so the leader does not have them any more.
-        self.excess.lock().expect("no holder panics").iter_mut().for_each(|(_, refused)| *refused = reserved.is_err());
+        let wanted_bytes = excess.map(|(wanted_bytes, _)| wanted_bytes).or(uses_reserve.then_some(bytes));
+        *excess = wanted_bytes.map(|wanted_bytes| (wanted_bytes, reserved.is_err()));
         reserved
     }
 
@@ -195,14 +157,19 @@ impl DiskSpace {
         self.reserved_bytes.load(Ordering::Relaxed)
     }
 
-    async fn reserve_beyond(self: &Arc<DiskSpace>, kept_bytes: u64, bytes: u64) -> Result<Reservation, Full> {
+    /// Reserves space for entries.
+    ///
+    /// # Errors
+    /// [`Full`] if the entries do not fit beside all earlier reservations and what their purpose leaves free.
+    pub async fn reserve(self: &Arc<DiskSpace>, purpose: Purpose, bytes: u64) -> Result<Reservation, Full> {
+        let kept_bytes = purpose.kept_bytes(self.reserve_bytes);
         let all = self.reserved_bytes.clone();
         let reserved = all.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = Reservation { bytes, all };
         let needed = kept_bytes.saturating_add(reserved);
         let measured = *self.measured.lock().expect("no holder panics");
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
-        let is_small = reserved <= self.reserve_bytes / LAST_PART;
+        let is_small = reserved <= self.reserve_bytes / 8;
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
             return Ok(reservation);
         }
@@ -230,24 +197,24 @@ mod tests {
     #[tokio::test]
     async fn accepted_requests_take_space_before_they_are_written() {
         let space = space(1_500, 1_000);
-        let first = space.reserve(300).await.unwrap_or_else(|full| panic!("{full:?}"));
-        let full = space.reserve(300).await.err();
+        let first = space.reserve(Purpose::Records, 300).await.unwrap_or_else(|full| panic!("{full:?}"));
+        let full = space.reserve(Purpose::Records, 300).await.err();
         assert_eq!(full, Some(Full { wanted_bytes: 600, free_bytes: 1_500, reserve_bytes: 1_000 }));
         drop(first);
-        assert!(space.reserve(300).await.is_ok());
+        assert!(space.reserve(Purpose::Records, 300).await.is_ok());
     }
 
     #[tokio::test]
     async fn a_large_request_is_accepted_only_if_the_disk_has_space_at_that_moment() {
         let space = space(100_000, 8_000);
-        assert!(space.reserve(50_000).await.is_ok());
+        assert!(space.reserve(Purpose::Records, 50_000).await.is_ok());
         // Another program fills the disk first.
         let used = 91_000;
         let other = space.disk.open("/other".as_ref(), OpenMode::CreateNew).unwrap();
         other.write_all_at(&vec![0; used], 0).unwrap();
-        let full = space.reserve(50_000).await.err();
+        let full = space.reserve(Purpose::Records, 50_000).await.err();
         assert_eq!(full, Some(Full { wanted_bytes: 50_000, free_bytes: 9_000, reserve_bytes: 8_000 }));
-        assert!(space.reserve(500).await.is_ok());
+        assert!(space.reserve(Purpose::Records, 500).await.is_ok());
     }
 
     #[cfg(not(madsim))]
@@ -260,18 +227,27 @@ mod tests {
         let (_release, released) = std::sync::mpsc::channel::<()>();
         runtime.spawn_blocking(move || released.recv());
         let space = space(100_000, 8_000);
-        (0..100).for_each(|_| assert!(space.reserve(50_000).now_or_never().is_none()));
+        (0..100).for_each(|_| assert!(space.reserve(Purpose::Records, 50_000).now_or_never().is_none()));
         // Each measurement has a reference.
         assert_eq!(Arc::strong_count(&space), 1 + MEASURING_MAX);
     }
 
     #[tokio::test]
+    async fn a_follower_reports_that_commands_use_its_reserve() {
+        for (free_bytes, reported) in [(9_000, None), (7_000, Some(false)), (500, Some(true))] {
+            let space = space(free_bytes, 8_000);
+            drop(space.reserve_small(100).await);
+            assert_eq!(space.shortage().map(|(_, refused)| refused), reported, "{free_bytes}");
+        }
+    }
+
+    #[tokio::test]
     async fn records_are_refused_at_the_reserve_and_small_requests_at_its_last_part() {
         for (free, records, small) in
-            [(8_101, true, true), (8_100, false, true), (1_101, false, true), (1_100, false, false)]
+            [(8_101, true, true), (8_100, false, true), (601, false, true), (600, false, false)]
         {
             let space = space(free, 8_000);
-            let records_in = space.reserve(100).await.is_ok();
+            let records_in = space.reserve(Purpose::Records, 100).await.is_ok();
             assert_eq!((records_in, space.reserve_small(100).await.is_ok()), (records, small), "{free}");
         }
     }

@@ -6,6 +6,7 @@
 //! - `state_machine.rs`: applies committed entries. `applied.rs` tells the readers.
 //! - `shared.rs`: what the files above share.
 //! - `vote.rs`: the file with the vote. `disk_space.rs`: refuses entries before the disk is full.
+//! - `reserve.rs`: how much of the disk's reserve each kind of entry leaves free.
 //! - `small_files.rs`: checks the files that only a start reads.
 //! - `reserved.rs`: the memory and the disk space that are reserved for an entry.
 //! - `sync_latency.rs`: measures how long a sync takes.
@@ -16,6 +17,7 @@ pub mod log_store;
 pub mod purge;
 pub mod recent_entries;
 mod removal;
+pub mod reserve;
 pub mod reserved;
 pub mod shared;
 pub mod small_files;

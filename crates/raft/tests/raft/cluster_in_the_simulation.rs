@@ -422,6 +422,29 @@ async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_spac
 }
 
 #[tokio::test]
+async fn changes_of_topics_leave_full_followers_the_space_for_a_trim() {
+    let machines = cluster().await;
+    machines[0].produce("record 0").await;
+    let leads = &machines[leader(&machines).await];
+    // This is less than changes of topics leave free, and more than trims do.
+    for follower in machines.iter().filter(|machine| machine.id != leads.id) {
+        follower.disk.set_space_bytes(Some(follower.disk.used_bytes() + RESERVE_BYTES / 32 * 5));
+    }
+    let (node, host) = (leads.node().await, Handle::current().get_node(leads.id).unwrap());
+    let flooding = host.spawn(async move {
+        let change = || seedlog_log::Command::SetTopic { topic: 0, change: Default::default() };
+        let mut answer = node.submit_command(change()).await;
+        // The followers report their disks when they have measured them.
+        for _ in 0..100 {
+            answer = node.submit_command(change()).await;
+        }
+        assert!(matches!(answer, Err(ProduceError::DiskFull { .. })), "{answer:?}");
+        node.default_partition().trim(1).await.unwrap()
+    });
+    assert_eq!(flooding.await.unwrap(), 1);
+}
+
+#[tokio::test]
 async fn lost_entries_are_restored_from_peers() {
     let machines = cluster().await;
     let text = |number: u64| format!("record {number}");
