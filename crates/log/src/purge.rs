@@ -73,12 +73,23 @@ impl PurgedFiles {
     /// # Errors
     /// [`WriteError::Io`].
     pub fn remove(self) -> Result<(), WriteError> {
+        self.remove_watched(|| ())
+    }
+
+    /// As [`PurgedFiles::remove`]. Holds a result of `watch` during each call of the disk, so that the caller can notice
+    /// a call that hangs.
+    ///
+    /// # Errors
+    /// [`WriteError::Io`].
+    pub fn remove_watched<Guard>(self, watch: impl Fn() -> Guard) -> Result<(), WriteError> {
         if self.files.is_empty() {
             return Ok(());
         }
         for file in &self.files {
+            let _call = watch();
             self.disk.remove_if_exists(file).map_err(io_at("remove", file))?;
         }
+        let _call = watch();
         self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))
     }
 }

@@ -142,9 +142,9 @@ impl Monitor {
         if is_stalled {
             return Err(Unready::DiskStalled { longest });
         }
-        // One read may have to check a whole segment.
+        // One read may have to check a whole segment, and one removal frees a whole segment.
         let longest = 3 * longest;
-        let is_stalled = self.node.log_store().shared().is_read_stalled(longest);
+        let is_stalled = self.node.log_store().shared().is_call_stalled(longest);
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
     }
 

@@ -207,6 +207,34 @@ fn an_idle_node_replaces_a_removed_reserve_and_stops_without_its_directory() {
     within(SOON, || node.stderr().contains("the node has stopped").then_some(()));
 }
 
+/// The chosen process cannot remove a store.
+const HANGING_UNLINK: &str = r#"
+#include <fcntl.h>
+#include <string.h>
+
+int unlink(const char *path) {
+    while (strstr(path, ".store") && is_chosen()) usleep(10000);
+    return syscall(SYS_unlinkat, AT_FDCWD, path, 0);
+}
+"#;
+
+#[test]
+fn a_node_that_cannot_remove_its_trimmed_segments_is_not_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let (library, data) = (compile(dir.path(), HANGING_UNLINK), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let args = ["--bootstrap", "--segment-bytes-max=1MiB", "--data-dir", data.to_str().unwrap()];
+    let node = Node::agent(&args, &environment);
+    let mark = dir.path().join(node.pid().to_string());
+    std::fs::write(&mark, "").unwrap();
+    (0..4).for_each(|_| drop(must(&["produce", "--addr", &node.rpc], &vec![b'x'; 700_000])));
+    // The trim waits for the removal.
+    assert!(!run(&["topic", "trim", "default", "4", "--yes", "--addr", &node.rpc], b"").status.success());
+    within(SOON, || readyz(&node).1.contains("DISK_STALLED").then_some(()));
+    std::fs::remove_file(mark).unwrap();
+    within(SOON, || (readyz(&node).0 == 200).then_some(()));
+}
+
 #[test]
 fn an_idle_node_whose_disk_hangs_ends_with_an_error() {
     let dir = tempfile::tempdir().unwrap();

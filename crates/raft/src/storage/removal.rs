@@ -25,7 +25,8 @@ impl Removal {
         let (queue, mut purged) = mpsc::unbounded_channel::<Purged>();
         let task = spawn(async move {
             while let Some(Purged { files, first_index }) = purged.recv().await {
-                match blocking(|| files.remove()).await {
+                let watching = shared.clone();
+                match blocking(move || files.remove_watched(|| watching.begin_call())).await {
                     Ok(()) => shared.freed(first_index),
                     Err(error) => stop.fail(error.to_string()),
                 }

@@ -26,8 +26,8 @@ pub struct SharedLog {
     pub(super) first_on_disk: watch::Sender<u64>,
     /// When the writer began its current disk operation. `None` between two operations.
     disk_operation: Mutex<Option<Instant>>,
-    /// When each read began that a thread runs now.
-    reads: Mutex<Vec<Instant>>,
+    /// When each read or removal of a file began that a thread runs now.
+    calls: Mutex<Vec<Instant>>,
     pub journal: Journal,
     pub measures: Measures,
 }
@@ -43,6 +43,21 @@ impl Drop for DiskOperation {
     }
 }
 
+/// A read or the removal of a file, which has not ended.
+pub struct DiskCall {
+    shared: Arc<SharedLog>,
+    began: Instant,
+}
+
+impl Drop for DiskCall {
+    fn drop(&mut self) {
+        let mut calls = self.shared.calls();
+        if let Some(at) = calls.iter().position(|began| *began == self.began) {
+            calls.remove(at);
+        }
+    }
+}
+
 impl SharedLog {
     pub fn new(recent: RecentEntries, vote: Option<Vote>, committed: Option<LogId>) -> SharedLog {
         SharedLog {
@@ -52,7 +67,7 @@ impl SharedLog {
             vote: Mutex::new(vote),
             committed: Mutex::new(committed),
             disk_operation: Mutex::new(None),
-            reads: Mutex::default(),
+            calls: Mutex::default(),
             journal: Journal::default(),
             measures: Measures::default(),
         }
@@ -77,26 +92,26 @@ impl SharedLog {
         self.disk_operation.lock().expect("no holder panics").is_some_and(|since| since.elapsed() > longest)
     }
 
-    /// Runs a read of the disk on a blocking thread. [`SharedLog::is_read_stalled`] notices if it does not end.
+    /// Runs a read of the disk on a blocking thread. [`SharedLog::is_call_stalled`] notices if it does not end.
     pub async fn read<T: Send + 'static>(self: &Arc<SharedLog>, read: impl FnOnce() -> T + Send + 'static) -> T {
-        let (shared, began) = (self.clone(), clock::now());
-        self.reads().push(began);
-        blocking(move || {
-            let (result, mut reads) = (read(), shared.reads());
-            if let Some(at) = reads.iter().position(|other| *other == began) {
-                reads.remove(at);
-            }
-            result
-        })
-        .await
+        let call = self.begin_call();
+        blocking(move || (read(), drop(call)).0).await
     }
 
-    pub fn is_read_stalled(&self, longest: Duration) -> bool {
-        self.reads().first().is_some_and(|began| began.elapsed() > longest)
+    /// Notes that another task than the writer waits for the disk, until the result is dropped.
+    pub fn begin_call(self: &Arc<SharedLog>) -> DiskCall {
+        let mut calls = self.calls();
+        let began = clock::now();
+        calls.push(began);
+        DiskCall { shared: self.clone(), began }
     }
 
-    fn reads(&self) -> MutexGuard<'_, Vec<Instant>> {
-        self.reads.lock().expect("no holder panics")
+    pub fn is_call_stalled(&self, longest: Duration) -> bool {
+        self.calls().first().is_some_and(|began| began.elapsed() > longest)
+    }
+
+    fn calls(&self) -> MutexGuard<'_, Vec<Instant>> {
+        self.calls.lock().expect("no holder panics")
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.
