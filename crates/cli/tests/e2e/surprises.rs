@@ -149,6 +149,16 @@ fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
 }
 
 #[test]
+fn a_debug_bundle_does_not_replace_a_file_of_a_node() {
+    let node = Node::start_with(&[]);
+    let identity = node.data_dir.join("identity");
+    let before = std::fs::read(&identity).unwrap();
+    let output = run(&["debug", "bundle", "--force", identity.to_str().unwrap(), "--addr", &node.rpc], b"");
+    assert!(text(&output.stderr).contains("is a file of a node"), "{output:?}");
+    assert_eq!(std::fs::read(&identity).unwrap(), before);
+}
+
+#[test]
 fn scrub_doctor_and_status_name_a_damaged_small_file_of_a_running_node() {
     let node = Node::start_with(&[]);
     let said = |command: &[&str]| {
