@@ -6,6 +6,7 @@
 use crate::agent::security::Certificates;
 use crate::moment::shown;
 use seedlog_agent::finding;
+use seedlog_auth::{Acl, Action, Identity};
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::clock;
 use seedlog_runtime::tls::BadTlsFile;
@@ -25,6 +26,19 @@ pub fn of_node(certificates: &Certificates, host: &str) -> Vec<Finding> {
         found.extend(refused(&to_peers.cert, to_peers.fault_as_client(&server.peer_ca)));
     }
     found
+}
+
+/// A finding if the policy does not let the node with the certificate `cert` take part in a cluster.
+pub fn without_peer_rule(cert: &Path, acl: &Acl) -> Option<Finding> {
+    let content = std::fs::read(cert).ok()?;
+    let mut pems = Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)).flatten();
+    let identity = Identity::of_certificate(&pems.find(|pem| pem.label == "CERTIFICATE")?.contents).ok()?;
+    let subject = identity.subject();
+    (!acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER)).then(|| {
+        let what = format!("nodes with this policy refuse this node: it does not allow {subject:?} the action peer");
+        let advice = format!("add the line `p, {subject}, *, peer` to the policy file of each node");
+        finding("PEER_NOT_ALLOWED", Certainty::Certain, what, advice)
+    })
 }
 
 fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Finding> {

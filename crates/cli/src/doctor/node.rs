@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
 use seedlog_agent::{Config, FILE_DAMAGED, Program, check_small_files, finding};
+use seedlog_auth::Acl;
 use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::{RealDisk, file_bytes_max};
 use seedlog_runtime::watched_files;
@@ -20,6 +21,8 @@ pub struct Node {
     data_dir: PathBuf,
     reserve_bytes: u64,
     certificates: Option<Certificates>,
+    /// The policy, if the node's settings name other nodes. A single node needs no rule for nodes.
+    cluster_acl: Option<Acl>,
     /// Where other nodes reach this one.
     host: String,
     /// Whether other nodes can run on other machines.
@@ -43,6 +46,7 @@ impl Node {
             data_dir: config.data_dir.clone(),
             reserve_bytes: config.reserve_bytes,
             certificates: security.map(Security::certificates).transpose()?.flatten(),
+            cluster_acl: config.acl.clone().filter(|_| !config.join.is_empty() || config.bootstrap_expect.len() > 1),
             host: config.rpc_host(),
             is_open: !config.rpc_addr.ip().to_canonical().is_loopback(),
         })
@@ -51,8 +55,10 @@ impl Node {
     /// Blocks. `history` is there if the node runs.
     pub fn findings(&self, history: Option<&History>) -> Vec<Finding> {
         let certificates = self.certificates.iter().flat_map(|files| certificates::of_node(files, &self.host));
+        let policy = self.certificates.iter().zip(&self.cluster_acl);
+        let policy = policy.filter_map(|(files, acl)| certificates::without_peer_rule(&files.to_peers.cert, acl));
         let space = space::findings(&self.data_dir, self.reserve_bytes, history);
-        machine::findings(self.is_open).into_iter().chain(space).chain(certificates).collect()
+        machine::findings(self.is_open).into_iter().chain(space).chain(certificates).chain(policy).collect()
     }
 }
 

@@ -27,6 +27,12 @@ fn a_configuration_is_checked_without_a_node() {
     assert_eq!(doctor(&["--config-file", file, "--server-tls-key-file", key.to_str().unwrap()]), only("WRONG_SETTING"));
     assert_eq!(doctor(&refs(&places.flags(1, "tomorrow"))), only("CERTIFICATE_EXPIRES"));
     assert_eq!(doctor(&refs(&places.flags(1, "elsewhere"))), only("CERTIFICATE_REFUSED"));
+    let policy = places.dir.path().join("policy.csv");
+    std::fs::write(&policy, "p, root, *, admin\n").unwrap();
+    let without_peer = ["--config-file", file, "--acl-policy-file", policy.to_str().unwrap()];
+    assert_eq!(doctor(&without_peer), Found::new());
+    let joining = ["--bootstrap=false", "--start-join-addrs", "127.0.0.1:1"];
+    assert!(doctor(&[&without_peer[..], &joining].concat()).contains(&found("", "PEER_NOT_ALLOWED")));
     let taken = TcpListener::bind(("127.0.0.1", places.port)).unwrap();
     assert_eq!(doctor(&refs(&flags)), only("PORT_UNUSABLE"));
     drop(taken);
