@@ -62,6 +62,12 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     let is_named = !host.is_empty() || cn.is_some();
     let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name, is_named)? {
         None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
+        Some(Issued { subject: old, .. }) if force && old.hosts.is_empty() && !host.is_empty() => {
+            return Err(Failure::usage(format!(
+                "nothing was written: {name}.pem is for a client, and --host would make it a server's certificate; \
+                 choose another name, or remove the file"
+            )));
+        }
         Some(Issued { subject: old, valid_for: before }) => (
             if host.is_empty() { old.hosts } else { host },
             cn.or(Some(old.name)),

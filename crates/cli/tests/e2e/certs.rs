@@ -192,6 +192,7 @@ fn a_renewal_keeps_what_it_does_not_name() {
     for name in ["ca", "CA", "ca-key", "server-key"] {
         refused(dir, &["issue", ".", name, "--force"], 2, &["the name of the authority or of a key"]);
     }
+    refused(dir, &["issue", ".", "root-client", "--force", "--host", "a"], 2, &["root-client.pem is for a client"]);
     assert!(files(dir) == before);
 
     names.iter().for_each(|name| drop(must_certs(dir, &["issue", ".", name, "--force"])));
