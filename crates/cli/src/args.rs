@@ -34,7 +34,8 @@ Exit codes:
   1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings;
      `status`: a problem
   2  wrong usage; `node verify`: the directory was not checked
-  3  `produce`: some records were sent but not answered, so they may or may not be in the log
+  3  unknown outcome: records, or a change of a topic, a group or the cluster, were sent but not answered,
+     so they may still take effect
   130  Ctrl-C ended the command; `dev`, `agent`, `mirror` and `consume --group --follow` stop in
      good order and end with 0";
 

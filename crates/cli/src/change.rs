@@ -77,7 +77,7 @@ Examples:
 
 pub async fn raise_level(connection: Connection, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&connection).await?;
-    let level = client.raise_feature_level().await.map_err(|error| Failure::call(&addr, error))?;
+    let level = client.raise_feature_level().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
 }
 
@@ -85,7 +85,7 @@ pub async fn remove(args: Remove, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = removable(members);
     let id = resolve(&args.node, &servers)?;
-    client.remove_server(&id).await.map_err(|error| Failure::call(&addr, error))?;
+    client.remove_server(&id).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
 }
 
@@ -105,7 +105,7 @@ pub async fn replace(args: Replace, format: Output) -> Exit {
     let (voters, others): (Vec<Server>, Vec<Server>) = all.iter().cloned().partition(is_voter);
     let old = resolve_among(&args.old, &voters, &all)?;
     let new = resolve_among(&args.new, &others, &all)?;
-    client.replace_server(&old, &new).await.map_err(|error| Failure::call(&addr, error))?;
+    client.replace_server(&old, &new).await.map_err(|error| Failure::change(&addr, error))?;
     let shown = json!({ "old": as_json(&old, &all), "new": as_json(&new, &all) });
     output::change(format, &shown, &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)))
 }
@@ -114,7 +114,7 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
     let to = args.node.as_deref().map(|given| resolve(given, &servers)).transpose()?;
-    let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::call(&addr, error))?;
+    let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     match leader {
         Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
         None => {

@@ -22,6 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const ONLY_ANSWER_MAX: Duration = Duration::from_secs(60);
 /// How long the command waits at least until a node names the leader, if there is no `--timeout`.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long the command waits for the leader before it says why it waits. An election takes less time.
+const SILENT_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// How long the command waits for the other nodes at `--addr` after the first answer. It does not notice a slower
 /// node of another cluster.
@@ -156,7 +158,8 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
 /// As [`node`], and if no node names a leader in time.
 pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
-    let is_single = node(servers).await?.members.servers.len() == 1;
+    let Found { addr, members, .. } = node(servers).await?;
+    let is_single = members.servers.len() == 1;
     let default = if is_single { Duration::ZERO } else { TIMEOUT };
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };
@@ -165,7 +168,13 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
     }
     let cluster = Cluster::connect_with(&servers.addr, options)?;
     let ready_in_time = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_WAIT_MAX) };
-    let ready = cluster.ready(ready_in_time).await;
+    let deadline = clock::now() + ready_in_time;
+    if ready_in_time > SILENT_WAIT_MAX && cluster.ready(SILENT_WAIT_MAX).await.is_err() {
+        let not_ready = own_of(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
+        let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
+        tracing::warn!("the command waits until a node names the leader{why}");
+    }
+    let ready = cluster.ready(deadline - clock::now()).await;
     ready.map_err(|error| Failure::call(&servers.shown(), error))?;
     Ok((cluster, call_timeout))
 }

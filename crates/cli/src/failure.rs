@@ -1,6 +1,6 @@
 //! How a command fails: a message for stderr and an exit code.
 
-use seedlog_client::{ApiError, BadAddress, Error};
+use seedlog_client::{ApiError, BadAddress, Error, Outcome};
 use std::fmt::Display;
 use std::process::ExitCode;
 use tonic::Code;
@@ -12,6 +12,7 @@ pub const DAMAGED: u8 = 1;
 /// `doctor` found something.
 pub const FINDINGS: u8 = 1;
 pub const USAGE: u8 = 2;
+/// Records or a change were sent, and the command does not know whether they took effect.
 pub const UNKNOWN_OUTCOME: u8 = 3;
 /// The exit code that shells report for a command that Ctrl-C has ended.
 pub const INTERRUPTED: u8 = 130;
@@ -81,6 +82,18 @@ impl Failure {
             error => format!("{addr}: {error}"),
         });
         if is_refusal { failure.refused() } else { failure }
+    }
+
+    /// A call that changes something failed. Without a refusal of the node, the change may still take effect.
+    pub fn change(addr: &str, error: Error) -> Failure {
+        let outcome = error.outcome();
+        let failure = Failure::call(addr, error);
+        match outcome {
+            Outcome::NotWritten => failure,
+            Outcome::Unknown => {
+                Failure::with_exit_code(UNKNOWN_OUTCOME, format!("{failure}\nThe change may still take effect."))
+            }
+        }
     }
 
     pub fn refused(self) -> Failure {

@@ -110,7 +110,7 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
         }
         request.topics.push(TopicOffsets { topic: name, topic_id: Some(topic.id), partitions });
     }
-    client.commit_offsets(request).await.map_err(failed)?;
+    client.commit_offsets(request).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], rows))
 }
 
@@ -133,8 +133,7 @@ async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64
 
 pub async fn delete(args: Delete, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&args.connection).await?;
-    let failed = |error| Failure::call(&addr, error);
-    let group = client.describe_group(&args.name).await.map_err(failed)?;
+    let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
     let offsets = |count| counted(count, "committed offset");
     let what = match &args.topic {
         Some(topic) => {
@@ -150,6 +149,6 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
     if !args.yes {
         confirm(&what)?;
     }
-    client.delete_group(&args.name, args.topic.as_deref()).await.map_err(failed)?;
+    client.delete_group(&args.name, args.topic.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
 }

@@ -66,7 +66,7 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
         let all = counted(next_offset - first_offset, "record");
         confirm(&format!("{deleted} of the {all} in partition {number} of {:?}", topic.name))?;
     }
-    let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::call(&addr, error))?;
+    let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
 }
 
@@ -86,7 +86,7 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
     if !args.yes {
         confirm(&what(&topic))?;
     }
-    let deleted = client.delete_topic().await.map_err(|error| Failure::call(&addr, error))?;
+    let deleted = client.delete_topic().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&deleted), &format!("deleted {}\n", what(&deleted)))
 }
 

@@ -141,7 +141,7 @@ impl<T: FromStr> FromStr for Limit<T> {
 pub async fn create(args: Create, format: Output) -> Exit {
     let (settings, name) = (args.settings.change()?, &args.topic.name);
     let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
-    let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::call(&addr, error))?;
+    let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::change(&addr, error))?;
     let partitions = counted(topic.partitions.len() as u64, "partition");
     let text = format!("created the topic {name:?} with {partitions}; retention: {}\n", show::retention_text(&topic));
     output::change(format, &show::as_json(&topic), &text)
@@ -156,7 +156,7 @@ pub async fn set(args: Set, format: Output) -> Exit {
     if let Some(what) = deleted_at_once(&topic, &change, described.counted_ms).filter(|_| !args.yes) {
         confirm(&what)?;
     }
-    let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::call(&addr, error))?;
+    let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
     let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();
     let lines = [
         change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
@@ -170,7 +170,8 @@ pub async fn fence(args: Fence, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
     let change =
         TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
-    let topic = client.topic(&args.topic.name).set_topic(change).await.map_err(|error| Failure::call(&addr, error))?;
+    let topic =
+        client.topic(&args.topic.name).set_topic(change).await.map_err(|error| Failure::change(&addr, error))?;
     let fencing = topic.fencing.unwrap_or_default();
     output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
 }

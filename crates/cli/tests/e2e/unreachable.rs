@@ -1,6 +1,6 @@
 //! A node that cannot serve says so, and a node whose name does not resolve is not down.
 
-use crate::cluster::{free_ports, within};
+use crate::cluster::{free_ports, signal, within};
 use crate::node::{SOON, must, run, seedlog, text};
 use crate::preloaded::Preloaded;
 use crate::process::Process;
@@ -22,6 +22,21 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
     must(&["produce", "--addr", &member.rpc], b"b\n");
     let backup = run(&["backup", "create", dir.path().join("backup").to_str().unwrap(), "--addr", &removed.rpc], b"");
     assert!(!backup.status.success() && text(&backup.stderr).contains("removed from the cluster"), "{backup:?}");
+    let read = run(&["consume", "--timeout", "4s", "--addr", &removed.rpc], b"");
+    assert!(!read.status.success() && text(&read.stderr).contains("removed from the cluster"), "{read:?}");
+}
+
+#[test]
+fn a_change_without_an_answer_says_that_it_may_still_take_effect() {
+    let dir = tempfile::tempdir().unwrap();
+    // With this heartbeat, the leader still accepts the change after its followers are paused.
+    let cluster = Preloaded::start(dir.path(), "", &["--heartbeat-ms", "1000"]);
+    let leader = within(SOON, || cluster.leader(&cluster.nodes[0]));
+    let followers = || cluster.nodes.iter().filter(|node| node.rpc != leader.rpc).map(|node| node.pid().to_string());
+    followers().for_each(|pid| signal("-STOP", &pid));
+    let created = run(&["topic", "create", "orders", "--addr", &leader.rpc], b"");
+    followers().for_each(|pid| signal("-CONT", &pid));
+    assert!(created.status.code() == Some(3) && text(&created.stderr).contains("may still take effect"), "{created:?}");
 }
 
 #[test]
