@@ -96,6 +96,20 @@ fn without_a_majority_no_node_is_ready_and_each_answer_names_the_missing_voters(
 }
 
 #[test]
+fn a_change_right_after_the_death_of_the_leader_has_a_known_outcome() {
+    let cluster = Cluster::start(&[]);
+    let dead = cluster.leaders(0).remove(0);
+    let follower = cluster.text((cluster.number(&dead) + 1) % 3, "rpc_addr");
+    signal("-KILL", &cluster.pid(cluster.number(&dead)));
+    // A slow election ends the command with a refusal.
+    within(SOON, || {
+        let removed = run(&["cluster", "remove", &dead, "--addr", follower], b"");
+        assert_ne!(removed.status.code(), Some(3), "{removed:?}");
+        removed.status.success().then_some(())
+    });
+}
+
+#[test]
 fn a_voter_that_the_cluster_needs_is_not_removed() {
     let cluster = Cluster::start(&[]);
     let leader = cluster.number(&cluster.leaders(0)[0]);

@@ -99,9 +99,7 @@ impl Membership {
             let leading = self.node.next_leader(tried.as_ref(), deadline).await;
             let done = match &leading {
                 Leading::ThisNode => self.change_here(change.clone()).await,
-                Leading::OtherNode(leader) => {
-                    self.node.peers().change(leader, change.clone()).await.map_err(ChangeError::from_failure)
-                }
+                Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,
                 // There was no leader in time, or this node has stopped.
                 Leading::Unknown => return Err(ChangeError::NotLeader { leader: None }),
             };

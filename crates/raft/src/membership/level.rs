@@ -29,7 +29,9 @@ impl Membership {
     /// [`ChangeError::TooOld`] if another member does not support this level.
     pub async fn raise_level(&self) -> Result<FeatureLevel, ChangeError> {
         self.ask_leader(Change::RaiseLevel(v1::RaiseLevel {})).await?;
-        self.node.linearize().await.map(|applied| applied.level).map_err(not_read)
+        // The level is raised, so a failed read must not look like a refusal.
+        let applied = self.node.linearize().await;
+        applied.map(|applied| applied.level).map_err(|error| ChangeError::Unknown { reason: error.to_string() })
     }
 
     pub(crate) async fn raise_level_here(&self) -> Result<(), ChangeError> {

@@ -5,7 +5,7 @@ use super::clocks::PeerClocks;
 use super::contact::Contact;
 use super::entries::EntryQuery;
 use super::unanswered::Unanswered;
-use crate::error::LeaderHint;
+use crate::error::{ChangeError, LeaderHint};
 use crate::peer::addresses::Addresses;
 use crate::types::LogId;
 use crate::wire;
@@ -216,16 +216,24 @@ impl Peers {
         as_encoded(answer)
     }
 
+    /// Asks the leader for a change of the membership.
+    ///
     /// # Errors
-    /// What the leader answers, or that it does not answer in time.
-    pub async fn change(&self, leader: &LeaderHint, change: v1::change_request::Change) -> Result<(), v1::Failure> {
+    /// The leader's refusal, [`ChangeError::NotLeader`] if the leader is not reachable, or [`ChangeError::Unknown`] if
+    /// the leader got the change and does not answer in time.
+    pub async fn change(&self, leader: &LeaderHint, change: v1::change_request::Change) -> Result<(), ChangeError> {
         // The leader may take this long for a change.
         const CHANGE_MAX: Duration = Duration::from_secs(15);
-        let unknown = |status: Status| v1::Failure { reason: status.to_string(), ..v1::Failure::default() };
+        // A change without an answer has an unknown outcome. So a dead leader does not get the change, and the caller
+        // can ask the next leader.
+        if self.ping(leader.node_id, &leader.rpc_addr).await.is_err() {
+            return Err(ChangeError::NotLeader { leader: None });
+        }
+        let unknown = |status: Status| ChangeError::Unknown { reason: status.to_string() };
         let mut client = self.client(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
         let answer = with_timeout(CHANGE_MAX, client.change(request)).await.map_err(unknown)?;
-        answer.into_inner().failure.map_or(Ok(()), Err)
+        answer.into_inner().failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
     }
 
     pub(super) fn dial(&self, address: &str) -> Result<Client, Status> {
