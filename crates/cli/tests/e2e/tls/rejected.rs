@@ -4,6 +4,18 @@ use super::{Certs, Secured};
 use crate::cluster::within;
 use crate::node::{SOON, run, text};
 
+fn give_the_server_a_client_certificate(certs: &Certs) {
+    for ending in [".pem", "-key.pem"] {
+        std::fs::copy(certs.file(&format!("root-client{ending}")), certs.file(&format!("server{ending}"))).unwrap();
+    }
+}
+
+/// A renewal would keep the purpose of the old certificate.
+fn issue_a_new_server_certificate(certs: &Certs) {
+    std::fs::remove_file(certs.file("server.pem")).unwrap();
+    certs.issue("server", &["--host", "127.0.0.1"]);
+}
+
 #[test]
 fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() {
     let Secured { node, certs, .. } = &Secured::start(|_| {});
@@ -19,14 +31,12 @@ fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() 
             (lines.len() == wanted.len() && wanted.iter().all(is_named)).then_some(())
         })
     };
-    for ending in [".pem", "-key.pem"] {
-        std::fs::copy(certs.file(&format!("root-client{ending}")), certs.file(&format!("server{ending}"))).unwrap();
-    }
+    give_the_server_a_client_certificate(certs);
     std::fs::write(certs.file("policy.csv"), "p, root\n").unwrap();
     std::fs::write(certs.file("gossip.key"), "no key\n").unwrap();
     rejects(&["server.pem", "policy.csv", "gossip.key"]);
     certs.allow(&[("root", "admin"), ("server", "peer")]);
-    certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
+    issue_a_new_server_certificate(certs);
     rejects(&["gossip.key"]);
     certs.issue("server", &["--cn", "no-peer"]);
     rejects(&["\"no-peer\" the action peer", "gossip.key"]);
@@ -54,14 +64,10 @@ fn a_certificate_that_is_expired_at_the_start_is_logged() {
 
 #[test]
 fn a_node_that_starts_with_the_certificate_of_a_client_is_not_ready_until_it_gets_another() {
-    let Secured { node, certs, .. } = &Secured::start(|certs: &Certs| {
-        for ending in [".pem", "-key.pem"] {
-            std::fs::copy(certs.file(&format!("root-client{ending}")), certs.file(&format!("server{ending}"))).unwrap();
-        }
-    });
+    let Secured { node, certs, .. } = &Secured::start(give_the_server_a_client_certificate);
     within(SOON, || node.stderr().contains("the server certificate is not for servers").then_some(()));
     within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_UNUSABLE").then_some(()));
-    certs.issue("server", &["--host", "127.0.0.1", "--cn", "server"]);
+    issue_a_new_server_certificate(certs);
     within(SOON, || (node.curl("GET", "/readyz", "").status == 200).then_some(()));
 }
 
