@@ -17,7 +17,7 @@ pub(crate) struct Chunk {
 }
 
 impl Chunk {
-    const BYTES_MIN: usize = 4 << 10;
+    pub const BYTES_MIN: usize = 4 << 10;
     pub const BYTES_MAX: usize = 1 << 20;
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.

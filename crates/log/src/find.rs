@@ -18,9 +18,6 @@ use seedlog_records::Batch;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A read of relocated records takes up to so many bytes more from the disk than it returns.
-const RELOCATED_PART_BYTES: usize = 64 << 10;
-
 /// A batch as its producer wrote it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBatch {
@@ -61,10 +58,13 @@ impl Reader {
             let Append { batch, .. } = Append::decode(&payload).expect("the frame was checked when it was read");
             StoredBatch { first_offset: placement.first_offset, term: id.term, append_time_ms: time_ms, batch }
         };
-        let mut frames = self.record_frames(&location.into(), from_offset..end_offset, bytes_max)?;
-        // A frame keeps the whole chunk that was read for it. A copy frees the chunk.
+        let location = location.into();
+        let mut frames = self.record_frames(&location, from_offset..end_offset, bytes_max)?;
+        // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame can
+        // be a whole extent, whatever `bytes_max` is.
         let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
-        if bytes < bytes_max.clamp(RELOCATED_PART_BYTES, Chunk::BYTES_MAX) / 2 {
+        if location.relocated(from_offset).is_some() || bytes < bytes_max.clamp(Chunk::BYTES_MIN, Chunk::BYTES_MAX) / 2
+        {
             frames.iter_mut().for_each(|frame| frame.payload = Bytes::copy_from_slice(&frame.payload));
         }
         Ok(frames.into_iter().map(stored).collect())

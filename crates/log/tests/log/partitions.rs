@@ -130,6 +130,20 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
 }
 
 #[test]
+fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
+    let (_, mut log) = two_topics();
+    for bytes in [17_000, 17_000, 100, 500_000] {
+        write(&mut log, Kind::Records, Append { partition: THIN, ..vec![vec![0; bytes].into()].into() }.encode());
+    }
+    let until = log.reader.next_index();
+    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    relocate(&mut log, until, 1 << 20);
+    let read = log.reader.batches(log.writer.state().topics.location(THIN), 4, 8, 60_000).unwrap();
+    assert_eq!(read.iter().map(|stored| stored.batch.bytes().is_unique()).collect::<Vec<_>>(), [true; 3]);
+}
+
+#[test]
 fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_their_relocation() {
     let (disk, mut log) = two_topics();
     for value in ["damaged", "sound"] {
