@@ -237,7 +237,8 @@ impl Client {
         Ok(self.fetched(fetch, true).await?.batches)
     }
 
-    async fn fetched(&self, fetch: Fetch, batches: bool) -> Result<v1::ConsumeResponse, Error> {
+    /// The whole answer to a read, with its batches or with its records.
+    pub(crate) async fn fetched(&self, fetch: Fetch, batches: bool) -> Result<v1::ConsumeResponse, Error> {
         let request = wire(ConsumeRequest {
             max_records: fetch.records_max.max(1),
             max_bytes: fetch.bytes_max,

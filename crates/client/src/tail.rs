@@ -16,11 +16,13 @@ pub struct Tail {
     answers: Streaming<ConsumeResponse>,
     pub(crate) received: Received,
     topic_id: Option<u32>,
+    /// The run id of the node, from the first record on.
+    pub(crate) run_id: u64,
 }
 
 impl Tail {
     pub(crate) fn new(answers: Streaming<ConsumeResponse>) -> Tail {
-        Tail { answers, received: Received::default(), topic_id: None }
+        Tail { answers, received: Received::default(), topic_id: None, run_id: 0 }
     }
 
     /// The id of the topic, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -46,7 +48,10 @@ impl Tail {
                 Ok(answer) if answer.batches.is_empty() => {
                     return Some(Err(NO_BATCH));
                 }
-                Ok(answer) => (self.topic_id, self.received) = (Some(answer.topic_id), Received::new(answer.batches)),
+                Ok(answer) => {
+                    (self.topic_id, self.run_id) = (Some(answer.topic_id), answer.run_id);
+                    self.received = Received::new(answer.batches);
+                }
                 Err(status) => return Some(Err(status.into())),
             }
         }

@@ -144,7 +144,8 @@ impl Reader {
         let kept = self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.failed(error))?;
         let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
         let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, self.number, from)).collect();
-        let mut answer = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
+        let run_id = if field == Field::Record { 0 } else { self.service.run_id() };
+        let mut answer = ConsumeResponse { topic_id: self.topic_id, run_id, ..ConsumeResponse::default() };
         let mut bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
         if field == Field::Batches {
             answer.batches = batches;

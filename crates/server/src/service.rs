@@ -10,6 +10,7 @@ use crate::partitioning::RoundRobin;
 use crate::program::Program;
 use crate::stopping::Stopping;
 use crate::traffic::Traffic;
+use rand::Rng as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
@@ -50,6 +51,7 @@ pub struct Service {
 struct Shared {
     node: GuardedNode,
     cluster_id: u128,
+    run_id: u64,
     rpc_addr: String,
     limits: Limits,
     stopping: Stopping,
@@ -89,6 +91,7 @@ impl Service {
         let shared = Shared {
             node: GuardedNode::new(node, acl),
             cluster_id,
+            run_id: seedlog_runtime::rng("run id").next_u64(),
             rpc_addr,
             limits,
             stopping,
@@ -206,6 +209,11 @@ impl Service {
 
     pub(crate) fn node(&self) -> &GuardedNode {
         &self.shared.node
+    }
+
+    /// See `run_id` in `log.proto`.
+    pub(crate) fn run_id(&self) -> u64 {
+        self.shared.run_id
     }
 
     pub(crate) fn cluster_id(&self) -> u128 {

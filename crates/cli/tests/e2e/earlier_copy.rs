@@ -1,9 +1,10 @@
 //! The data directory of a single node goes back to an earlier copy. The cluster id, terms and offsets then repeat.
 
-use crate::cluster::free_ports;
+use crate::cluster::{free_ports, within};
 use crate::metrics::Metrics;
 use crate::node::{Node, SOON, must, run, text};
 use crate::preloaded::compile;
+use crate::stalled_disk::STALLED_DISK;
 use crate::tail::Events;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, Consumer, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
@@ -97,19 +98,26 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
     let dirs = Dirs::new();
     let node = dirs.start("data");
     let options = ConsumerOptions { commit_every: 10 * SOON, session_timeout: SOON, ..ConsumerOptions::default() };
-    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    must(&["topic", "create", "t", "--partitions", "2", "--addr", &node.rpc], b"");
+    let produce = |node: &Node, partition, lines: &[u8]| {
+        must(&["produce", "-t", "t", "-p", partition, "--addr", &node.rpc], lines)
+    };
+    let cluster = Cluster::connect([&node.rpc]).unwrap().topic("t");
     let mut member = cluster.consumer("g", options).await.unwrap();
     while member.partitions().is_empty() {
         member.poll(1).await.unwrap();
     }
     // The node is idle, and the copy knows the member.
     dirs.copy();
-    must(&["produce", "--addr", &node.rpc], b"old\n");
+    produce(&node, "0", b"old\n");
     while member.poll(1).await.unwrap().is_empty() {}
     node.kill();
 
     let node = dirs.start("copy");
-    must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
+    produce(&node, "0", b"new\nnew\n");
+    // This partition has lost nothing, so the member gets a newer record there.
+    produce(&node, "1", b"newer\n");
+    clock::timeout(SOON, async { while member.poll(1).await.unwrap_or_default().is_empty() {} }).await.unwrap();
     assert_eq!(member.close().await, Err(Error::OtherHistory { offset: 0 }));
     assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
 }
@@ -271,6 +279,44 @@ async fn a_producer_does_not_continue_in_another_history() {
         assert!(write(producer, 1).await.is_err());
         assert_eq!(producer.ended().await, Error::OtherHistory { offset: 0 });
     }
+}
+
+#[test]
+fn a_mirror_that_waits_for_its_destination_does_not_continue_in_another_history() {
+    let dirs = Dirs::new();
+    let library = compile(dirs.dir.path(), STALLED_DISK).display().to_string();
+    // With this heartbeat, the destination takes writes in the first 16 s of a stall.
+    let args = ["--bootstrap", "--data-dir", &dirs.path("destination"), "--heartbeat-ms", "1000"];
+    let to = Node::agent(&args, &[("LD_PRELOAD", &library), ("CHOSEN", &dirs.path(""))]);
+    let from = format!("127.0.0.1:{}", dirs.port);
+    let mirror = || run(&["mirror", "--once", "--from", &from, "--addr", &to.rpc], b"");
+    // One read of the mirror gets one of these records.
+    let produce = |letter: &str, count| {
+        must(&["produce", "--addr", &from], (letter.repeat(600_000) + "\n").repeat(count).as_bytes())
+    };
+    let mut node = dirs.start("data");
+    produce("o", 1);
+    assert!(mirror().status.success());
+    assert_eq!(node.terminate(), Some(0));
+    dirs.copy();
+    let mut node = dirs.start("copy");
+    produce("n", 6);
+    assert_eq!(node.terminate(), Some(0));
+
+    let mut node = dirs.start("data");
+    produce("o", 6);
+    let stalled = dirs.path(&to.pid().to_string());
+    std::fs::write(&stalled, "").unwrap();
+    let copied = std::thread::scope(|scope| {
+        let copying = scope.spawn(mirror);
+        within(SOON, || (Metrics::of(&to.http)?.get("in_flight_bytes") > 600_000.0).then_some(()));
+        assert_eq!(node.terminate(), Some(0));
+        let _node = dirs.start("copy");
+        std::fs::remove_file(&stalled).unwrap();
+        copying.join().unwrap()
+    });
+    assert!(!copied.status.success() && text(&copied.stderr).contains("have different records"), "{copied:?}");
+    assert!(!must(&["consume", "--addr", &to.rpc], b"").contains(&b'n'));
 }
 
 /// Each read of a `.store` file takes 1.5 s while the process is chosen.

@@ -16,7 +16,7 @@ use seedlog_client::Dialer;
 use tonic::client::Grpc;
 
 /// No sync of the chosen process ends.
-const STALLED_DISK: &str = r#"
+pub const STALLED_DISK: &str = r#"
 static void wait_for_the_disk(void) {
     struct timespec pause = {0, 10000000};
     while (is_chosen()) nanosleep(&pause, NULL);

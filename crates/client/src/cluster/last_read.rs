@@ -3,10 +3,11 @@
 //! If a data directory goes back to an earlier copy, the cluster keeps its id and gives the same offsets, and even the
 //! same terms, to other records.
 
-use crate::client::{Client, Start};
+use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
 use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_api::{ApiError, fingerprint};
+use std::time::Duration;
 
 /// Identifies the last record that a tail has read, or the one before its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,12 +17,14 @@ pub(crate) struct LastRead {
     pub content: Option<(u64, u32)>,
     /// Tells which of two records of different partitions is newer.
     pub append_time_ms: i64,
+    /// The run of the node that has sent the record: see `history.rs`. 0 if it is unknown.
+    pub run_id: u64,
 }
 
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
         let Record { offset, term, append_time_ms, .. } = *record;
-        LastRead { offset, content: Some((term, fingerprint(record))), append_time_ms }
+        LastRead { offset, content: Some((term, fingerprint(record))), append_time_ms, run_id: 0 }
     }
 
     /// `None` if the batch does not decode, which its reader reports.
@@ -30,30 +33,47 @@ impl LastRead {
         StoredBatch { skip, ..batch.clone() }.decode_records().ok()?.first().map(LastRead::of)
     }
 
-    /// The record before a tail's first one. `None` if there is none, or if it cannot be read.
+    /// Checks `last`, or else finds the record before `start`. Returns the record for the next check, which is `None`
+    /// if there is none or if it cannot be read, and the run id of the node if the node has sent a record.
     ///
     /// # Errors
-    /// If [another try may read it](may_be_read_later).
-    pub async fn before(start: Start, client: &Client) -> Result<Option<LastRead>, Error> {
-        let Some(offset) = start.offset().and_then(|start| start.checked_sub(1)) else { return Ok(None) };
-        match client.consume(offset).await {
-            Ok(record) => Ok(Some(LastRead::of(&record))),
+    /// As [`LastRead::check`], and if [another try may read the record](may_be_read_later).
+    pub async fn check_or_find(
+        last: Option<LastRead>,
+        start: Start,
+        client: &Client,
+    ) -> Result<(Option<LastRead>, Option<u64>), Error> {
+        if let Some(last) = last {
+            return Ok((Some(last), last.check(client).await?));
+        }
+        let Some(offset) = start.offset().and_then(|start| start.checked_sub(1)) else { return Ok((None, None)) };
+        match LastRead::at(offset, client).await {
+            Ok(found) => Ok((Some(found), Some(found.run_id))),
             Err(error) if may_be_read_later(&error) => Err(error),
             Err(error) => {
                 let is_trimmed = error.out_of_range().is_some_and(|kept| offset < kept.start);
-                Ok(is_trimmed.then_some(LastRead { offset, content: None, append_time_ms: 0 }))
+                Ok((is_trimmed.then_some(LastRead { offset, content: None, append_time_ms: 0, run_id: 0 }), None))
             }
         }
     }
 
-    /// Reads the record again. A trimmed record cannot be compared, and passes.
+    async fn at(offset: u64, client: &Client) -> Result<LastRead, Error> {
+        let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+        let answer = client.fetched(fetch, false).await?;
+        let record = answer.records.first().ok_or(Error::BadAnswer { what: "an answer without a record" })?;
+        Ok(LastRead { run_id: answer.run_id, ..LastRead::of(record) })
+    }
+
+    /// Reads the record again, and returns the run id of the node. A trimmed record cannot be compared, and passes
+    /// without a run id.
     ///
     /// # Errors
     /// [`Error::OtherHistory`] if the node has another record there or a record that was trimmed, or if the partition
     /// ends earlier.
-    pub async fn check(self, client: &Client) -> Result<(), Error> {
-        let is_same = match client.consume(self.offset).await {
-            Ok(record) if self.content.is_some() => LastRead::of(&record).content == self.content,
+    pub async fn check(self, client: &Client) -> Result<Option<u64>, Error> {
+        let is_trimmed = match LastRead::at(self.offset, client).await {
+            Ok(found) if found.content == self.content => return Ok(Some(found.run_id)),
+            Ok(_) if self.content.is_some() => false,
             // The node may not have applied the trim yet. A read past the end makes it catch up with the leader.
             Ok(_) => match client.consume(u64::MAX).await {
                 Ok(_) => return Err(Error::BadAnswer { what: "a record past the end" }),
@@ -66,7 +86,7 @@ impl LastRead {
                 kept => self.offset < kept.start,
             },
         };
-        if is_same { Ok(()) } else { Err(Error::OtherHistory { offset: self.offset }) }
+        if is_trimmed { Ok(None) } else { Err(Error::OtherHistory { offset: self.offset }) }
     }
 }
 

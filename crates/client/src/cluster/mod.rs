@@ -4,6 +4,7 @@
 mod coordinator;
 mod groups;
 mod health;
+mod history;
 mod last_read;
 mod last_written;
 mod options;
@@ -18,6 +19,7 @@ mod tries;
 mod view;
 
 pub(crate) use coordinator::Coordinator;
+pub(crate) use history::History;
 pub(crate) use last_read::LastRead;
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;

@@ -1,6 +1,7 @@
 //! Reads a partition as a stream, and continues with another node if one fails.
 
 use super::Cluster;
+use super::history::Runs;
 use super::last_read::LastRead;
 use super::tries::Tries;
 use crate::client::{Client, Fetch, Start};
@@ -42,6 +43,8 @@ pub struct ClusterTail {
     since_ms: Option<i64>,
     /// The node of each new stream must have this record.
     last: Option<LastRead>,
+    /// The runs that had begun when the current stream compared this record: see `history.rs`.
+    runs: Runs,
     stream: Option<Stream>,
 }
 
@@ -49,13 +52,15 @@ pub struct ClusterTail {
 struct Stream {
     address: String,
     records: Tail,
+    /// False if there was no record to compare.
+    is_compared: bool,
     /// When the last record came, or when another node last confirmed that there is no new record.
     last_seen: Instant,
 }
 
 impl ClusterTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, start, since_ms: start.time_ms(), last: None, stream: None }
+        ClusterTail { cluster, start, since_ms: start.time_ms(), last: None, runs: Runs::default(), stream: None }
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -136,6 +141,11 @@ impl ClusterTail {
             // The caller may drop this future earlier. Then the next call continues to count.
             let silence = stream.last_seen + idle_timeout - clock::now();
             match clock::timeout(silence, stream.records.next()).await {
+                // The node may have started after the comparison. The next stream compares again.
+                Ok(Some(Ok(_))) if stream.is_compared && !self.runs.contains(stream.records.run_id) => {
+                    self.runs.add(stream.records.run_id);
+                    self.stream = None;
+                }
                 Ok(Some(Ok(record))) => {
                     stream.last_seen = clock::now();
                     return self.in_turn(record);
@@ -147,7 +157,7 @@ impl ClusterTail {
                     self.stream.iter_mut().for_each(|stream| stream.last_seen = clock::now());
                 }
             }
-            // The silence was no failure, so the next failure has the full time for its tries.
+            // No call has failed, so the next failure has the full time for its tries.
             *tries = Tries::new(self.cluster.options.call_timeout);
         }
     }
@@ -172,16 +182,15 @@ impl ClusterTail {
             if start.offset().is_none() {
                 *start = end_if_empty(&client, *start).await.map_or(*start, Start::Offset);
             }
-            match *last {
-                Some(last) => last.check(&client).await?,
-                None => *last = LastRead::before(*start, &client).await?,
-            }
-            client.consume_stream(*start).await
+            let run_id;
+            (*last, run_id) = LastRead::check_or_find(*last, *start, &client).await?;
+            Ok((client.consume_stream(*start).await?, run_id))
         });
         match tries.with_timeout(opening).await {
-            Ok(records) => {
+            Ok((records, run_id)) => {
+                run_id.into_iter().for_each(|run_id| self.runs.add(run_id));
                 self.cluster.resolver.answered(&picked.address);
-                Ok(Stream { address: picked.address, records, last_seen: clock::now() })
+                Ok(Stream { address: picked.address, records, is_compared: run_id.is_some(), last_seen: clock::now() })
             }
             Err(error) => {
                 if error.is_passing() {

@@ -4,6 +4,7 @@
 //! their connection. So each read is a call, and a task receives its answer.
 
 use super::Cluster;
+use super::history::History;
 use super::last_read::LastRead;
 use crate::client::{Fetch, Start};
 use crate::error::Error;
@@ -11,13 +12,12 @@ use crate::tail::Received;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{Record, StoredBatch, Topic};
 use seedlog_runtime::Task;
-use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,9 +28,6 @@ const READ_BYTES: u32 = 512 << 10;
 const ASK_FOR_PARTITIONS: Duration = Duration::from_secs(1);
 /// With more than `READS_MAX` partitions: how often the tail asks which of them have new records.
 const ASK_FOR_RECORDS: Duration = Duration::from_millis(100);
-/// Between two reads, a connection can be lost and made again without an error. So after a longer pause than this, and
-/// after each failure, a read first compares the last record. No node is replaced in a shorter time.
-const UNCHECKED_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Why a [`TopicTail`] has no next record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -62,8 +59,8 @@ pub struct TopicTail {
     current: u32,
 }
 
-/// The answer to a read, and when it came.
-type Read = (Result<Vec<StoredBatch>, Error>, Instant);
+/// The batches of a read, and the offset after them.
+type Read = Result<(Vec<StoredBatch>, u64), Error>;
 
 /// The position in one partition.
 struct Place {
@@ -77,10 +74,7 @@ struct Place {
     last_time_ms: i64,
     /// The partition is in `due` or in `reads`.
     is_planned: bool,
-    /// The last record that was read. If there is none, a read sets the record before `read_from`.
-    last: Arc<OnceLock<LastRead>>,
-    /// When the last read ended, unless it failed.
-    answered: Option<Instant>,
+    history: Arc<History>,
     /// The caller has named the offset, so the time of the start does not apply.
     is_sought: bool,
 }
@@ -94,8 +88,7 @@ impl Place {
             end: 0,
             last_time_ms: 0,
             is_planned: false,
-            last: Arc::default(),
-            answered: None,
+            history: Arc::default(),
             is_sought: false,
         }
     }
@@ -161,8 +154,8 @@ impl TopicTail {
     pub fn seek(&mut self, partition: u32, offset: u64) {
         // A consumer seeks without its user's knowledge, so its tail must still notice another history afterwards.
         let last = self.drop_place(partition).filter(|_| self.is_selective);
-        let last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
-        self.places.insert(partition, Place { last, is_sought: true, ..Place::at(Start::Offset(offset), None) });
+        let history = Arc::new(History::with(last));
+        self.places.insert(partition, Place { history, is_sought: true, ..Place::at(Start::Offset(offset), None) });
         self.plan(partition);
     }
 
@@ -175,6 +168,11 @@ impl TopicTail {
         last
     }
 
+    /// The last record that the tail has read in the partition. The caller may not have got it yet.
+    pub(crate) fn last_read(&self, partition: u32) -> Option<LastRead> {
+        self.places.get(&partition)?.history.last()
+    }
+
     fn drop_place(&mut self, partition: u32) -> Option<LastRead> {
         let place = self.places.remove(&partition);
         if place.is_some() {
@@ -184,7 +182,7 @@ impl TopicTail {
         if self.current == partition {
             self.received = Received::default();
         }
-        place?.last.get().copied()
+        place?.history.last()
     }
 
     /// The offset of the next record of the partition, if it is known.
@@ -233,22 +231,11 @@ impl TopicTail {
         {
             let (cluster, start) = (self.cluster.partition(partition), self.places[&partition].read_from);
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let (last, answered) = (self.places[&partition].last.clone(), self.places[&partition].answered);
-            let was_tried = AtomicBool::new(false);
-            let read = move |client: crate::Client| {
-                let checks = was_tried.swap(true, Ordering::Relaxed)
-                    || answered.is_none_or(|answered| clock::now() - answered > UNCHECKED_PAUSE_MAX);
-                let last = last.clone();
-                async move {
-                    match last.get() {
-                        Some(last) if checks => last.check(&client).await?,
-                        Some(_) => {}
-                        None => _ = LastRead::before(start, &client).await?.map(|before| last.set(before)),
-                    }
-                    client.fetch_batches(fetch).await
-                }
-            };
-            let reading = Task::spawn(async move { (cluster.ask(read, wait, false).await, clock::now()) });
+            let history = self.places[&partition].history.clone();
+            let reading = Task::spawn(async move {
+                let history = &history;
+                cluster.ask(|client| async move { history.fetch(&client, fetch).await }, wait, false).await
+            });
             self.reads.push_back((partition, reading));
         }
     }
@@ -319,27 +306,23 @@ impl TopicTail {
         self.is_described = true;
     }
 
-    fn take(&mut self, partition: u32, (read, answered): Read) -> Result<(), Error> {
+    fn take(&mut self, partition: u32, read: Read) -> Result<(), Error> {
         let place = self.place(partition);
-        (place.is_planned, place.answered) = (false, None);
+        place.is_planned = false;
         match read {
-            Ok(batches) => {
-                let end = crate::tail::end_of(&batches, place.read_from.offset())?;
+            Ok((batches, end)) => {
                 let first = batches[0].first_offset + u64::from(batches[0].skip);
                 if let (Start::Earliest, Some(earlier)) = (place.read_from, place.read_to.filter(|it| *it < first)) {
                     tracing::warn!(partition, "the log has deleted the offsets {earlier}..{first} before this read");
                 }
                 (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
-                place.answered = Some(answered);
-                let last = batches.last().and_then(|batch| LastRead::in_batch(batch, end - 1));
-                place.last = Arc::new(last.map_or_else(OnceLock::new, OnceLock::from));
                 (self.received, self.current) = (Received::new(batches), partition);
             }
             // The read began at the end of the partition.
             Err(Error::Server(ApiError::OffsetOutOfRange { asked, first, next }))
                 if (first..=next).contains(&asked) =>
             {
-                (place.read_to, place.answered) = (Some(asked), Some(answered));
+                place.read_to = Some(asked);
             }
             Err(error) => return Err(error),
         }

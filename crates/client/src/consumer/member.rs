@@ -191,10 +191,8 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     }
     let (mut starts, mut positions, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
-    let newest = shared.progress.borrow().newest;
-    if let Some((partition, last)) = newest {
-        shared.cluster.partition(partition).check_last_read(last).await?;
-    }
+    let seen = shared.progress.borrow().seen.clone();
+    shared.cluster.check_seen(&seen).await?;
     // The member may go on from these offsets later, also in partitions of which it has read nothing.
     if start != Start::Earliest
         && let Some((partition, last)) = shared.cluster.newest_record().await?
@@ -238,6 +236,7 @@ async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, 
     shared.progress.send_modify(|progress| {
         progress.partitions.extend(positions);
         progress.reached = reached;
+        progress.seen.note_checked(&seen);
     });
     // A member without partitions only remembers the start, in case the group loses its offsets.
     if added.is_empty() {

@@ -5,11 +5,13 @@ mod assign;
 mod member;
 mod options;
 mod progress;
+mod seen;
 mod session;
 
 pub use options::{ConsumerOptions, Strategy};
+pub(crate) use seen::Seen;
 
-use crate::cluster::{Cluster, Coordinator, LastRead, TailError, TopicTail};
+use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
 use crate::error::Error;
 use member::Change;
 use progress::Shared;
@@ -135,7 +137,10 @@ impl Consumer {
             self.tail.add_received(&mut records, records_max);
             let last = records.last().expect("there is a first one");
             self.delivered = Some((last.partition, last.offset + 1));
-            self.shared.note_seen(last.partition, LastRead::of(last));
+            self.tail
+                .last_read(last.partition)
+                .into_iter()
+                .for_each(|read| self.shared.note_seen(last.partition, read));
             return Ok(records);
         }
     }

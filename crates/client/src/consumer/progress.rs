@@ -1,5 +1,6 @@
 //! The processed and the committed offsets of a consumer. The consumer and its task share them.
 
+use super::Seen;
 use crate::cluster::{Cluster, LastRead};
 use crate::error::Error;
 use seedlog_api::ApiError;
@@ -28,9 +29,7 @@ pub struct Progress {
     pub partitions: BTreeMap<u32, Position>,
     /// The member waits for the next generation.
     pub is_joining: bool,
-    /// The newest record that the member has seen, and its partition. In a history without this record, the member's
-    /// offsets would skip other records, so it neither commits nor takes partitions there.
-    pub newest: Option<(u32, LastRead)>,
+    pub seen: Seen,
     /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires while
     /// the member is cut off, the member goes on from here. A second use of its start would skip records.
     pub reached: BTreeMap<u32, u64>,
@@ -45,9 +44,7 @@ pub struct Position {
 impl Shared {
     pub fn note_seen(&self, partition: u32, seen: LastRead) {
         self.progress.send_if_modified(|progress| {
-            if progress.newest.is_none_or(|(_, newest)| newest.append_time_ms <= seen.append_time_ms) {
-                progress.newest = Some((partition, seen));
-            }
+            progress.seen.note(partition, seen);
             false
         });
     }
@@ -98,16 +95,16 @@ impl Shared {
             generation: generation.cast_unsigned(),
             mirror: false,
         };
-        let newest = self.progress.borrow().newest;
-        let result = match newest {
-            Some((partition, last)) => self.cluster.partition(partition).commit_after(last, request).await,
-            None => self.cluster.commit_offsets(request).await,
-        };
+        let seen = self.progress.borrow().seen.clone();
+        let result = self.cluster.commit_after(&seen, request).await;
         let result = result.map_err(|error| match error {
             Error::Unsettled { last } => *last,
             error => error,
         });
         self.progress.send_if_modified(|progress| {
+            if result.is_ok() {
+                progress.seen.note_checked(&seen);
+            }
             for (number, offset) in offsets.into_iter().filter(|_| result.is_ok() && progress.generation == generation)
             {
                 progress.partitions.entry(number).and_modify(|position| position.committed = Some(offset));

@@ -5,9 +5,9 @@
 use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
 use crate::client::{Client, Fetch, Start};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, History};
 use crate::error::Error;
-use crate::tail::{UNDECODABLE, end_of};
+use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
 use seedlog_api::v1::{ProduceRequest, StoredBatch};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
@@ -29,20 +29,25 @@ struct Batches {
 impl Mirror {
     pub(super) async fn copy(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
         // A connection can break and open again between two calls, without an error.
-        self.compare(pair, status).await?;
+        let history = History::with(self.compare(pair, status).await?);
         let (from, to) = self.sides(pair, status.partition);
-        let mut next = self.read(&from, status.destination.end..status.source.end).await?;
+        let mut next = self.read(&from, &history, status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = batches.offsets.end..if reads < READS_MAX { status.source.end } else { 0 };
-            let (written, read) = join(self.write(&to, status, batches), self.read(&from, rest)).await;
+            let (written, read) = join(self.write(&to, status, batches), self.read(&from, &history, rest)).await;
             next = written.and(read)?;
         }
         Ok(())
     }
 
     /// Reads the first batches of `wanted`, unless it is empty.
-    async fn read(&self, from: &Cluster, wanted: Range<u64>) -> Result<Option<Batches>, MirrorError> {
+    async fn read(
+        &self,
+        from: &Cluster,
+        history: &History,
+        wanted: Range<u64>,
+    ) -> Result<Option<Batches>, MirrorError> {
         if wanted.is_empty() {
             return Ok(None);
         }
@@ -50,10 +55,9 @@ impl Mirror {
         let fetch =
             Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
         let read = from.read_once(|client| async move {
-            let stored = client.fetch_batches(fetch).await?;
-            let offsets = wanted.start..end_of(&stored, Some(wanted.start))?;
+            let (stored, end) = history.fetch(&client, fetch).await?;
             let batches = stored.into_iter().map(copied).collect::<Result<_, _>>().map_err(|_| UNDECODABLE)?;
-            Ok(Some(Batches { batches, offsets }))
+            Ok(Some(Batches { batches, offsets: wanted.start..end }))
         });
         read.await.map_err(MirrorError::at(Side::Source))
     }

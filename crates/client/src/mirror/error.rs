@@ -76,6 +76,8 @@ impl MirrorError {
             Error::Server(
                 ExpectedOffset { .. } | OffsetOutOfRange { .. } | TopicDeleted { .. } | TopicExists { .. },
             ) => MirrorError::OutOfStep { error },
+            // The next round compares the records, and names the place.
+            Error::OtherHistory { .. } => MirrorError::OutOfStep { error },
             Error::Server(NotMirrored { name }) => MirrorError::Writable { topic: name },
             error => MirrorError::Call { side, error },
         }

@@ -2,9 +2,9 @@
 
 use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, LastRead};
 use crate::error::Error;
-use futures_util::future::try_join;
+use futures_util::future::{TryFutureExt as _, try_join};
 use seedlog_api::v1::{Record, Topic};
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ impl Mirror {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status)).await?;
+        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status).map_ok(drop)).await?;
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
         let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
             Some(MirrorError::Trimmed { trimmed: it.trimmed()?, topic: it.topic, partition: it.partition })
@@ -88,26 +88,28 @@ impl Mirror {
         (bound(&self.source, &pair.source), bound(&self.destination, pair.copy.as_ref().expect("the copy exists")))
     }
 
-    /// Checks that the source has the last record of the copy at the same offset.
-    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
+    /// Checks that the source has the last record of the copy at the same offset. Returns the record of the
+    /// source, if both sides have one.
+    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<Option<LastRead>, MirrorError> {
         let PartitionStatus { topic, partition, source, destination } = status.clone();
-        let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
+        let Some(offset) = destination.end.checked_sub(1) else { return Ok(None) };
         if !source.contains(&offset) || destination.is_empty() {
             // One side has deleted the record, so only the ids of cluster and topic identify it.
             let other = |copy: &Topic| MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() };
-            return pair.foreign_copy().map(other).map_or(Ok(()), Err);
+            return pair.foreign_copy().map(other).map_or(Ok(None), Err);
         }
         let (from, to) = self.sides(pair, partition);
-        let (original, copy) =
+        let ((original, last), (copy, _)) =
             try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
-        if original == copy { Ok(()) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
+        if original == copy { Ok(Some(last)) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
     }
 }
 
-/// The record at `offset`, without the fields that differ in a copy.
-async fn content(partition: Cluster, side: Side, offset: u64) -> Result<Record, MirrorError> {
+/// The record at `offset` without the fields that differ in a copy, and its identity on this side.
+async fn content(partition: Cluster, side: Side, offset: u64) -> Result<(Record, LastRead), MirrorError> {
     let record = partition.consume(offset).await.map_err(MirrorError::at(side))?;
-    Ok(Record { term: 0, append_time_ms: 0, ..record })
+    let last = LastRead::of(&record);
+    Ok((Record { term: 0, append_time_ms: 0, ..record }, last))
 }
 
 /// The id of the cluster, and its topics by name.

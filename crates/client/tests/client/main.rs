@@ -2,6 +2,7 @@
 
 mod cluster;
 mod cluster_producer;
+mod history;
 #[cfg(not(madsim))]
 mod kafka;
 mod memory_admin;

@@ -34,6 +34,8 @@ pub const FAIL_STREAM: &str = "fail stream";
 pub const END_STREAM: &str = "end stream";
 /// The node answers and then ends the stream.
 pub const LAST: &str = "last";
+/// See [`Seen::loses_records`].
+pub const OTHER_HISTORY: &str = "other history";
 
 type Batches = BTreeMap<(u64, u16, u32), ProduceResponse>;
 
@@ -62,6 +64,12 @@ pub struct Seen {
     pub silent: AtomicBool,
     /// The consume streams return no records.
     pub stalled: AtomicBool,
+    /// The node starts again after it has answered so many reads, and the connections stay. 0: never.
+    pub restarts_after: AtomicU32,
+    /// After this start, each record has the value [`OTHER_HISTORY`].
+    pub loses_records: AtomicBool,
+    /// Reads, also those of streams.
+    pub answered: AtomicU32,
 }
 
 impl MemoryLog {
@@ -170,7 +178,12 @@ impl MemoryLog {
     }
 
     fn read(&self, from: usize, request: &ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        let log = self.records.lock().unwrap();
+        let mut log = self.records.lock().unwrap();
+        let answered = self.seen.answered.fetch_add(1, Ordering::Relaxed);
+        let has_restarted = (1..=answered).contains(&self.seen.restarts_after.load(Ordering::Relaxed));
+        if has_restarted && self.seen.loses_records.load(Ordering::Relaxed) {
+            log.iter_mut().for_each(|record| record.value = OTHER_HISTORY.into());
+        }
         let next = log.len() as u64;
         let found = log.get(from..).unwrap_or_default();
         let record = found.first().ok_or(ApiError::OffsetOutOfRange { asked: from as u64, first: 0, next })?;
@@ -178,7 +191,7 @@ impl MemoryLog {
             let records: Vec<_> = found.iter().take(request.max_records as usize).cloned().collect();
             let batch = seedlog_api::encode(&records, 0, Default::default())?.bytes().clone();
             let batches = vec![StoredBatch { batch, first_offset: from as u64, ..Default::default() }];
-            return Ok(ConsumeResponse { records, batches, ..Default::default() });
+            return Ok(ConsumeResponse { records, batches, run_id: has_restarted.into(), ..Default::default() });
         }
         Ok(ConsumeResponse { record: Some(record.clone()), ..Default::default() })
     }
