@@ -20,7 +20,7 @@ Examples:
   seedlog node log-level warn seedlog_gossip=info audit=warn")]
 pub struct LogLevel {
     /// MODULE=LEVEL, or LEVEL for all modules without a level of their own [default: changes nothing]
-    #[arg(value_name = "MODULE=LEVEL")]
+    #[arg(value_name = "MODULE=LEVEL", value_delimiter = ',')]
     pub levels: Vec<String>,
 
     /// Ask all nodes of the cluster

@@ -58,8 +58,7 @@ fn main() -> ExitCode {
     let given = args::command().get_matches();
     let cli = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
     let is_service = matches!(cli.command, Command::Agent(_) | Command::Mirror(_) | Command::K8sHook(_));
-    let default_filter = if is_service { "info" } else { "warn" };
-    let logs = match Logs::start(cli.log.as_deref().unwrap_or(default_filter), cli.log_format, is_service) {
+    let logs = match Logs::start(cli.log.as_deref().unwrap_or_default(), cli.log_format, is_service) {
         Ok(logs) => logs,
         Err(error) => {
             let from_environment = given.value_source("log") == Some(ValueSource::EnvVariable);

@@ -25,10 +25,11 @@ const MODULES: [&str; 9] = [
     "seedlog_server",
 ];
 
-/// Reads a filter. It has no lines of openraft unless it names openraft.
-pub fn parse(filter: &str) -> Result<EnvFilter, ParseError> {
+/// Reads a filter. Modules for which it gives no level have the level `default`. It has no lines of openraft unless it
+/// names openraft.
+pub fn parse(default: &str, filter: &str) -> Result<EnvFilter, ParseError> {
     let silent = if filter.contains(SILENT) { "" } else { ",openraft=off" };
-    EnvFilter::try_new(format!("{filter}{silent}"))
+    EnvFilter::try_new(format!("{default},{filter}{silent}"))
 }
 
 impl Logs {
@@ -88,12 +89,20 @@ mod tests {
 
     #[test]
     fn openraft_is_silent_unless_the_filter_names_it() {
-        let shown = |filter: &str| parse(filter).unwrap().to_string();
+        let shown = |filter: &str| parse("warn", filter).unwrap().to_string();
         assert!(shown("debug").contains("openraft=off"));
         assert!(shown("info,openraft=warn").contains("openraft=warn"));
         // `set_levels` reads the filter from its text.
         let text = shown("info,seedlog_raft::peer=trace");
         assert_eq!(EnvFilter::try_new(&text).unwrap().to_string(), text);
+    }
+
+    #[test]
+    fn the_level_of_one_module_leaves_the_default_to_the_others() {
+        for (filter, wanted) in [("", "info"), ("requests=debug", "info"), ("requests=debug,off", "off")] {
+            let shown = parse("info", filter).unwrap().to_string();
+            assert_eq!(shown.split(',').filter(|part| !part.contains('=')).collect::<Vec<_>>(), [wanted]);
+        }
     }
 
     #[test]

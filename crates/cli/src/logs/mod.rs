@@ -50,7 +50,7 @@ impl Logs {
             LogFormat::Auto => is_service && !is_terminal,
             format => format == LogFormat::Json,
         };
-        let (filter, handle) = reload::Layer::new(levels::parse(filter)?);
+        let (filter, handle) = reload::Layer::new(levels::parse(if is_service { "info" } else { "warn" }, filter)?);
         let recent = Arc::new(Recent::default());
         let lines = lines(is_json, is_terminal, recent.clone());
         tracing_subscriber::registry().with(filter).with(lines).init();

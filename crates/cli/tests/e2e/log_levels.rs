@@ -11,7 +11,7 @@ fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
     let changes = || node.stderr().lines().filter(|line| line.contains("the levels of the log have changed")).count();
     assert_eq!(changes(), 0);
 
-    let after = level(&["seedlog_server=debug", "INFO"]);
+    let after = level(&["seedlog_server=debug,INFO"]);
     assert!(after.contains("seedlog_server=debug") && after.contains("info"), "{after}");
     assert_eq!(changes(), 1, "{}", node.stderr());
     let answer = node.curl("PUT", "/v1/log-level", r#"{"levels":["error"]}"#);
