@@ -75,12 +75,23 @@ impl Settings {
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
         config.scrub_bytes_per_s = self.scrub_rate.value.0;
-        let Err(bad) = config.check() else { return Ok(config) };
+        let Err(bad) = config.check() else { return self.check_segments_fit().map(|()| config) };
         let name = bad.name().replace('_', "-");
         let shown = self.shown.iter().find(|shown| shown.name == name);
         let from = shown.map_or(Source::Default, |shown| shown.from.clone());
         let message = names().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
         Err(BadSetting::OutOfRange { message, from })
+    }
+
+    /// A start and a repair hold up to two segments in memory.
+    fn check_segments_fit(&self) -> Result<(), BadSetting> {
+        let (segment, memory) = (&self.segment_bytes_max, &self.memory.value);
+        if segment.value.0 <= memory.0 / 4 {
+            return Ok(());
+        }
+        let message =
+            format!("segment-bytes-max is {}, and the limit is a quarter of memory ({memory})", segment.value);
+        Err(BadSetting::OutOfRange { message, from: segment.from.clone() })
     }
 
     /// Sets where gossip listens, and the address at which other nodes reach this node.

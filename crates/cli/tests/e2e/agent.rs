@@ -87,6 +87,8 @@ fn a_node_with_little_memory_has_smaller_segments_unless_their_size_is_given() {
     let mib = |args: &[&str]| printed(args, &[])["segment-bytes-max"]["value"].as_u64().unwrap() >> 20;
     assert_eq!([mib(&["--memory", "256MiB"]), mib(&["--memory", "8GiB"])], [16, 64]);
     assert_eq!(mib(&["--memory", "256MiB", "--segment-bytes-max", "64MiB"]), 64);
+    let refused = run(&["agent", "--data-dir", "/dev/null", "--memory", "256MiB", "--segment-bytes-max", "65MiB"], b"");
+    assert!(text(&refused.stderr).contains("is 65MiB, and the limit is a quarter of memory (256MiB)"), "{refused:?}");
 }
 
 #[test]
