@@ -32,7 +32,8 @@ this cluster and not be a voter: it is a learner, or a node that was removed bef
 NEW the missing part of the log; if this takes longer than a few seconds, run the command again. The leader
 refuses the change if the new voters would have no running majority.
 
-A machine that comes back with an empty disk and its old name replaces itself without this command.
+A machine that comes back with an empty disk and its old name replaces itself without this command. A node
+with a new name votes as soon as it has the log; then use `seedlog cluster remove OLD`.
 
 Examples:
   seedlog cluster replace node-3 node-4

@@ -59,6 +59,13 @@ pub struct Init {
 pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     let Init { dir, host, valid_for, force } = args;
     let (authority, ca) = Authority::create(dir)?;
+    if let Some(old) = ca.iter().find(|file| !force && files::is_there(&file.path)) {
+        return Err(Failure::new(format!(
+            "{} exists already; nothing was written. `seedlog certs issue` adds or renews one certificate. --force \
+             deletes the authority's key, and nodes then refuse all certificates that it has signed",
+            old.path.display()
+        )));
+    }
     let local = ["localhost", "127.0.0.1", "::1"].map(|host| host.parse::<Host>().expect("it is a host"));
     let subject = |name: &str, hosts| Subject { name: CommonName(name.to_owned()), hosts, spiffe: None };
     let mut written: Vec<New> = ca.into();

@@ -48,7 +48,7 @@ fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Fin
         Ok(Some(fault)) => Some(finding(
             "CERTIFICATE_REFUSED",
             Certainty::Certain,
-            format!("other nodes refuse this node: the certificate {cert} {fault}"),
+            format!("other nodes refuse a node that uses this file: the certificate {cert} {fault}"),
             "create a new one with `seedlog certs issue`, with the names of the node and by the CA of the nodes",
         )),
         Err(error) => Some(unusable(error)),

@@ -36,6 +36,12 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
             found
         }
         Err(failure) if failure.exit_code() == USAGE => return Err(failure),
+        Err(failure) if failure.to_string().contains("the server's certificate") => {
+            let advice = "check --addr and --tls-ca; if they are right, renew the node's certificate: `seedlog certs \
+                          issue DIR server --force`";
+            report.add([finding("CERTIFICATE_REFUSED", Certainty::Certain, failure.to_string(), advice)]);
+            return Ok(report);
+        }
         Err(failure) if failure.is_refusal() => {
             let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and the \
                           CA of the nodes: see --tls-cert, --tls-key and --tls-ca";

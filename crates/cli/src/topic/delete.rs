@@ -67,7 +67,8 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
         confirm(&format!("{deleted} of the {all} in partition {number} of {:?}", topic.name))?;
     }
     let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::change(&addr, error))?;
-    output::change(format, &json!({ "first_offset": first }), &format!("the first offset is {first}\n"))
+    let text = format!("deleted {}; the first offset is {first}\n", counted(deleted, "record"));
+    output::change(format, &json!({ "first_offset": first }), &text)
 }
 
 pub async fn delete(args: Delete, format: Output) -> Exit {

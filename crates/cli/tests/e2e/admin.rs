@@ -37,13 +37,19 @@ fn describe_shows_the_offsets_and_the_limits_of_a_log() {
 fn trimmed_records_are_gone_and_offsets_continue() {
     let node = Node::start_with(&[]);
     must(&["produce", "--addr", &node.rpc], b"0\n1\n2\n3\n");
-    assert_eq!(as_text(&node, &["topic", "trim", "default", "3", "--yes"]), "the first offset is 3\n");
+    assert_eq!(
+        as_text(&node, &["topic", "trim", "default", "3", "--yes"]),
+        "deleted 3 records; the first offset is 3\n"
+    );
     assert_eq!(as_json(&node, &["topic", "trim", "default", "1", "--yes"]), json!({ "first_offset": 3 }));
     assert_eq!(as_text(&node, &["consume"]), "3\n");
     let gone = run(&["consume", "--from", "1", "--addr", &node.rpc], b"");
     assert_eq!(gone.status.code(), Some(1));
     assert!(text(&gone.stderr).contains("the only valid offset is 3"), "{}", text(&gone.stderr));
-    assert_eq!(as_text(&node, &["topic", "trim", "default", "4", "--yes"]), "the first offset is 4\n");
+    assert_eq!(
+        as_text(&node, &["topic", "trim", "default", "4", "--yes"]),
+        "deleted 1 record; the first offset is 4\n"
+    );
     let next = partition_of(&node);
     assert_eq!([&next["first_offset"], &next["next_offset"]], [4, 4]);
     let wrong = run(&["topic", "trim", "default", "-1", "--addr", &node.rpc], b"");

@@ -123,7 +123,12 @@ fn nothing_is_overwritten_without_force() {
     must_certs(dir.path(), &["issue", "certs", "web"]);
     let certs = dir.path().join("certs");
     let before = files(&certs);
-    refused(dir.path(), &["init", "certs"], 1, &["certs/ca.pem exists already; nothing was written", "--force"]);
+    refused(
+        dir.path(),
+        &["init", "certs"],
+        1,
+        &["certs/ca.pem exists already; nothing was written", "--force deletes"],
+    );
     refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web.pem exists already", "--force"]);
     std::fs::remove_file(certs.join("web.pem")).unwrap();
     refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web-key.pem exists already"]);

@@ -133,7 +133,7 @@ fn a_trim_past_the_end_is_refused() {
     assert!(refused.contains("offset 3 is past the partition's end, 2"), "{refused}");
     assert_eq!(
         text(&must(&[&["topic", "trim", "default", "2", "--yes"][..], &addr].concat(), b"")),
-        "the first offset is 2\n"
+        "deleted 2 records; the first offset is 2\n"
     );
 }
 

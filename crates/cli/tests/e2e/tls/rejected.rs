@@ -53,13 +53,15 @@ fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() 
 
 #[test]
 fn a_certificate_that_is_expired_at_the_start_is_logged() {
-    let Secured { node, .. } = &Secured::start(|certs: &Certs| {
+    let Secured { node, certs, .. } = &Secured::start(|certs: &Certs| {
         certs.issue("server", &["--valid-for", "1s"]);
         let shown = || text(&run(&["certs", "show", certs.file("server.pem").to_str().unwrap()], b"").stdout);
         within(SOON, || shown().contains("EXPIRED").then_some(()));
     });
     within(SOON, || node.stderr().contains("the server certificate expired at").then_some(()));
     within(SOON, || node.curl("GET", "/readyz", "").body.contains("CERTIFICATE_EXPIRED").then_some(()));
+    let doctor = ["doctor", "--addr", &node.rpc, "--tls-ca", &certs.file("ca.pem").display().to_string()];
+    within(SOON, || text(&run(&doctor, b"").stdout).contains("renew the node's certificate").then_some(()));
 }
 
 #[test]
