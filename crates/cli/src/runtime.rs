@@ -20,6 +20,7 @@ pub fn run_on_one_thread(service: impl Future<Output = Exit>) -> Exit {
 /// Runs a node within its memory.
 pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     budget.install();
+    explain_bus_errors();
     let mut threads = Builder::new_multi_thread();
     if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads()) {
         threads.worker_threads(budget.threads());
@@ -27,6 +28,23 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     limit_allocator(budget);
     run_on(threads, node)
+}
+
+/// The kernel reports a failed access to a mapped index with SIGBUS. The node cannot go on, but it says why it stops.
+fn explain_bus_errors() {
+    const LINE: &str = "seedlog: the node cannot read or write a mapped file (SIGBUS): another program has truncated \
+                        an .index file, or the disk fails. The next start builds the index again\n";
+    extern "C" fn stop(_: libc::c_int) {
+        // SAFETY: a signal handler may make these calls, and the length is that of the line.
+        unsafe {
+            // SIGALRM ends the process if stderr takes no line.
+            libc::alarm(1);
+            libc::write(libc::STDERR_FILENO, LINE.as_ptr().cast(), LINE.len());
+            libc::_exit(1);
+        }
+    }
+    // SAFETY: `stop` has the signature of a signal handler.
+    unsafe { libc::signal(libc::SIGBUS, stop as extern "C" fn(libc::c_int) as libc::sighandler_t) };
 }
 
 /// Limits the memory that the process has and does not use.

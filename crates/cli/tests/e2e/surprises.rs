@@ -177,6 +177,19 @@ fn scrub_doctor_and_status_name_a_damaged_small_file_of_a_running_node() {
 }
 
 #[test]
+fn a_node_whose_index_is_truncated_says_why_it_stops_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = Node::start(dir.path());
+    must(&["produce", "--addr", &node.rpc], b"kept\n");
+    std::fs::write(dir.path().join("groups/0/00000000000000000000.index"), "").unwrap();
+    run(&["consume", "--addr", &node.rpc], b"");
+    assert_eq!(node.wait(), Some(1));
+    assert!(node.stderr().contains("has truncated an .index file"), "{}", node.stderr());
+    let node = Node::start(dir.path());
+    assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"kept\n");
+}
+
+#[test]
 fn a_bundle_without_the_data_of_any_node_is_no_success() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("bundle");
