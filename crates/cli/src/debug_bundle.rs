@@ -27,10 +27,6 @@ pub struct DebugBundle {
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: Option<PathBuf>,
 
-    /// Replace the file if it exists
-    #[arg(long)]
-    pub force: bool,
-
     #[command(flatten)]
     pub connection: Connection,
 }
@@ -39,6 +35,9 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
     let now = shown((clock::wall_ms() / 1000 * 1000) as i64);
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
     crate::local_path::absolute(&path, "a local file")?;
+    if files::is_there(&path) {
+        return Err(Failure::new(format!("{} exists already; choose another name", path.display())));
+    }
     let cluster::Report { members, answers, findings } = cluster::examine(&args.connection, true).await?;
     let mut text = format!("seedlog {}, {now}\n", env!("SEEDLOG_VERSION"));
     let found = doctor::as_text(&findings);
@@ -52,7 +51,7 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
         add(&format!("{node}: metrics"), &diagnosis.metrics);
     }
     // Only the user may read the log lines, until the user sends them.
-    files::write(&[New::secret(path.clone(), text)], args.force)?;
+    files::write(&[New::secret(path.clone(), text)], false)?;
     let path = path.display();
     if answers.is_empty() {
         return Err(Failure::new(format!("no node has given its data, so {path} has only the findings")));

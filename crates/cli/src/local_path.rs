@@ -1,11 +1,8 @@
-//! Refuses a path that a command would create on this machine, although the user means another place, and a path that
-//! belongs to a node.
+//! Refuses a path that a command would create on this machine, although the user means another place, and a path in a
+//! node's log.
 
 use crate::failure::Failure;
 use std::path::{Component, Path, PathBuf};
-
-/// The files of a data directory beside the log.
-const NODE_FILES: [&str; 3] = ["identity", "lock", "seedlog.reserve"];
 
 /// The absolute form of `given`. `expected` tells the user what the argument may be.
 pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
@@ -20,12 +17,6 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
     // Other files in a node's log would be lost with the node's data directory.
     let real = resolved(&path);
-    let is_data_dir = |dir: &Path| dir.join("identity").exists() && dir.join("groups").is_dir();
-    if real.parent().is_some_and(is_data_dir)
-        && real.file_name().is_some_and(|name| NODE_FILES.iter().any(|it| name == *it))
-    {
-        return Err(Failure::usage(format!("{text:?} is a file of a node")));
-    }
     match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
         Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),
         None => Ok(path),

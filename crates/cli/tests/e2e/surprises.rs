@@ -149,11 +149,11 @@ fn a_node_keeps_the_files_of_others_and_its_directory_takes_no_backup() {
 }
 
 #[test]
-fn a_debug_bundle_does_not_replace_a_file_of_a_node() {
+fn a_debug_bundle_replaces_no_file() {
     let node = Node::start_with(&[]);
     let identity = node.data_dir.join("identity");
-    let output = run(&["debug", "bundle", "--force", identity.to_str().unwrap(), "--addr", &node.rpc], b"");
-    assert!(text(&output.stderr).contains("is a file of a node"), "{output:?}");
+    let output = run(&["debug", "bundle", identity.to_str().unwrap(), "--addr", &node.rpc], b"");
+    assert!(text(&output.stderr).contains("exists already"), "{output:?}");
     // The node itself writes the file once more, soon after its first start.
     assert!(std::fs::read(&identity).unwrap().starts_with(b"SLIDENT"));
 }
