@@ -16,13 +16,14 @@ pub struct Tail {
     answers: Streaming<ConsumeResponse>,
     pub(crate) received: Received,
     topic_id: Option<u32>,
-    /// The run id of the node, from the first record on.
+    /// These fields are those of the last answer.
     pub(crate) run_id: u64,
+    pub(crate) entry_index: u64,
 }
 
 impl Tail {
     pub(crate) fn new(answers: Streaming<ConsumeResponse>) -> Tail {
-        Tail { answers, received: Received::default(), topic_id: None, run_id: 0 }
+        Tail { answers, received: Received::default(), topic_id: None, run_id: 0, entry_index: 0 }
     }
 
     /// The id of the topic, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -49,8 +50,8 @@ impl Tail {
                     return Some(Err(NO_BATCH));
                 }
                 Ok(answer) => {
-                    (self.topic_id, self.run_id) = (Some(answer.topic_id), answer.run_id);
-                    self.received = Received::new(answer.batches);
+                    (self.run_id, self.entry_index) = (answer.run_id, answer.entry_index);
+                    (self.topic_id, self.received) = (Some(answer.topic_id), Received::new(answer.batches));
                 }
                 Err(status) => return Some(Err(status.into())),
             }

@@ -22,7 +22,9 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBatch {
     pub first_offset: u64,
+    /// The term and the index of the entry that appended the batch. A relocation keeps both.
     pub term: u64,
+    pub index: u64,
     /// Milliseconds since 1970.
     pub append_time_ms: u64,
     pub batch: Batch,
@@ -56,7 +58,13 @@ impl Reader {
     ) -> Result<Vec<StoredBatch>, ReadError> {
         let stored = |Frame { header: FrameHeader { placement, id, time_ms, .. }, payload }| {
             let Append { batch, .. } = Append::decode(&payload).expect("the frame was checked when it was read");
-            StoredBatch { first_offset: placement.first_offset, term: id.term, append_time_ms: time_ms, batch }
+            StoredBatch {
+                first_offset: placement.first_offset,
+                term: id.term,
+                index: id.index,
+                append_time_ms: time_ms,
+                batch,
+            }
         };
         let location = location.into();
         let mut frames = self.record_frames(&location, from_offset..end_offset, bytes_max)?;

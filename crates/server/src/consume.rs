@@ -144,8 +144,7 @@ impl Reader {
         let kept = self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.failed(error))?;
         let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
         let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, self.number, from)).collect();
-        let run_id = if field == Field::Record { 0 } else { self.service.run_id() };
-        let mut answer = ConsumeResponse { topic_id: self.topic_id, run_id, ..ConsumeResponse::default() };
+        let mut answer = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
         let mut bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
         if field == Field::Batches {
             answer.batches = batches;
@@ -160,6 +159,10 @@ impl Reader {
                 .records(self.partition.id(), &batches, records_max, bytes_max)
                 .map_err(undecodable)?;
             next = from + answer.records.len() as u64;
+        }
+        if field != Field::Record {
+            answer.run_id = self.service.run_id();
+            answer.entry_index = kept.iter().rfind(|stored| stored.first_offset < next).map_or(0, |last| last.index);
         }
         self.service.traffic().consumed.add(next - from, bytes as u64);
         let elements =

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 pub struct InTurn {
     cluster: Cluster,
     parts: VecDeque<Part>,
-    /// The newest record of the finished partitions.
-    newest: Option<Record>,
+    /// The newest record of the finished partitions, and the index of its entry.
+    newest: Option<(Record, Option<u64>)>,
     /// Whether the current partition has returned a record.
     has_begun: bool,
 }
@@ -41,16 +41,18 @@ impl InTurn {
             }
             let next = part.tail.next().await;
             if !self.has_begun
-                && let Some(newest) = &self.newest
+                && let Some((newest, _)) = &self.newest
             {
                 let failed = |error| TailError { partition: Some(newest.partition), error };
                 self.cluster.check_history(newest).await.map_err(failed)?;
             }
             let error = match next {
                 Ok(record) => {
-                    let is_newer = |newest: &Record| newest.append_time_ms <= record.append_time_ms;
+                    let index = part.tail.entry_index();
+                    let is_newer =
+                        |(newest, at): &(Record, _)| (newest.append_time_ms, *at) <= (record.append_time_ms, index);
                     if part.end == Some(record.offset + 1) && self.newest.as_ref().is_none_or(is_newer) {
-                        self.newest = Some(record.clone());
+                        self.newest = Some((record.clone(), index));
                     }
                     self.has_begun = true;
                     return Ok(Some(record));

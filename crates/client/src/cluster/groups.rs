@@ -1,50 +1,13 @@
 //! The calls of [`Client`] for consumer groups, at a node that answers.
 
 use super::Cluster;
-use super::last_read::LastRead;
-use crate::client::{Client, Start};
-use crate::consumer::{Consumer, ConsumerOptions, Seen};
+use crate::client::Client;
+use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
-use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset, Record};
+use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupTopic, PartitionOffset};
 use std::time::Duration;
 
 impl Cluster {
-    /// Checks that the topic still has a record that was read earlier. A tail does this by itself; a reader that goes on
-    /// with another tail needs this call. A trimmed record cannot be compared, and passes.
-    ///
-    /// # Errors
-    /// [`Error::OtherHistory`] if the cluster's data has gone back to a copy without this record, and those of a read.
-    pub async fn check_history(&self, read: &Record) -> Result<(), Error> {
-        let check = |client| async move { LastRead::of(read).check(&client).await };
-        self.partition(read.partition).read(check).await.map(drop)
-    }
-
-    /// [`Seen::check`] at any node, for a member that joins again.
-    pub(crate) async fn check_seen(&self, seen: &Seen) -> Result<(), Error> {
-        if seen.is_empty() {
-            return Ok(());
-        }
-        self.read(|client| async move { seen.check(&client).await }).await
-    }
-
-    /// The topic's newest record and its partition. A history with this record has all records before it.
-    pub(crate) async fn newest_record(&self) -> Result<Option<(u32, LastRead)>, Error> {
-        let ends = (0..).zip(self.info().await?.partitions).filter(|(_, end)| end.next_offset > 0);
-        let Some((partition, end)) = ends.max_by_key(|(_, end)| end.last_time_ms) else { return Ok(None) };
-        let read = |client| async move { LastRead::check_or_find(None, Start::Offset(end.next_offset), &client).await };
-        Ok(self.partition(partition).ask(read, Duration::ZERO, false).await?.0.map(|last| (partition, last)))
-    }
-
-    /// As [`Cluster::commit_offsets`], if the topic still has the records of `seen`. Each try checks again.
-    pub(crate) async fn commit_after(&self, seen: &Seen, request: CommitOffsetsRequest) -> Result<(), Error> {
-        let request = &request;
-        let commit = |client: Client| async move {
-            seen.check(&client).await?;
-            client.commit_offsets(request.clone()).await
-        };
-        self.write(commit, true).await
-    }
-
     /// Joins `group`, whose members share the partitions of the topic: see [`Consumer`].
     ///
     /// # Errors

@@ -81,10 +81,10 @@ impl History {
             last.check(client).await?;
         }
         let end = end_of(&answer.batches, fetch.start.offset())?;
-        let last = answer.batches.last().and_then(|batch| LastRead::in_batch(batch, end - 1));
+        let last = LastRead::in_answer(&answer, end - 1);
         let mut known = self.known();
         known.runs.add(answer.run_id);
-        (known.last, known.is_answered) = (last.map(|last| LastRead { run_id: answer.run_id, ..last }), true);
+        (known.last, known.is_answered) = (last, true);
         Ok((answer.batches, end))
     }
 

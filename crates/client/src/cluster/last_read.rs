@@ -5,7 +5,7 @@
 
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
-use seedlog_api::v1::{Record, StoredBatch};
+use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
 use seedlog_api::{ApiError, fingerprint};
 use std::time::Duration;
 
@@ -15,22 +15,27 @@ pub(crate) struct LastRead {
     pub offset: u64,
     /// The term and the fingerprint. `None` if the record was trimmed before the tail began.
     pub content: Option<(u64, u32)>,
-    /// Tells which of two records of different partitions is newer.
-    pub append_time_ms: i64,
-    /// The run of the node that has sent the record: see `history.rs`. 0 if it is unknown.
+    /// These fields are those of the answer with the record: see `ConsumeResponse` in `log.proto`. 0: unknown.
     pub run_id: u64,
+    pub entry_index: u64,
 }
 
 impl LastRead {
     pub fn of(record: &Record) -> LastRead {
-        let Record { offset, term, append_time_ms, .. } = *record;
-        LastRead { offset, content: Some((term, fingerprint(record))), append_time_ms, run_id: 0 }
+        let Record { offset, term, .. } = *record;
+        LastRead { offset, content: Some((term, fingerprint(record))), run_id: 0, entry_index: 0 }
     }
 
-    /// `None` if the batch does not decode, which its reader reports.
-    pub fn in_batch(batch: &StoredBatch, offset: u64) -> Option<LastRead> {
-        let skip = offset.checked_sub(batch.first_offset)?.try_into().ok()?;
-        StoredBatch { skip, ..batch.clone() }.decode_records().ok()?.first().map(LastRead::of)
+    /// The record at `offset`, with which the answer ends. `None` if its batch does not decode, which the reader reports.
+    pub fn in_answer(answer: &ConsumeResponse, offset: u64) -> Option<LastRead> {
+        let last = match answer.batches.last() {
+            Some(batch) => {
+                let skip = offset.checked_sub(batch.first_offset)?.try_into().ok()?;
+                LastRead::of(StoredBatch { skip, ..batch.clone() }.decode_records().ok()?.first()?)
+            }
+            None => LastRead::of(answer.records.last()?),
+        };
+        Some(LastRead { run_id: answer.run_id, entry_index: answer.entry_index, ..last })
     }
 
     /// Checks `last`, or else finds the record before `start`. Returns the record for the next check, which is `None`
@@ -52,7 +57,7 @@ impl LastRead {
             Err(error) if may_be_read_later(&error) => Err(error),
             Err(error) => {
                 let is_trimmed = error.out_of_range().is_some_and(|kept| offset < kept.start);
-                Ok((is_trimmed.then_some(LastRead { offset, content: None, append_time_ms: 0, run_id: 0 }), None))
+                Ok((is_trimmed.then_some(LastRead { offset, content: None, run_id: 0, entry_index: 0 }), None))
             }
         }
     }
@@ -60,8 +65,7 @@ impl LastRead {
     async fn at(offset: u64, client: &Client) -> Result<LastRead, Error> {
         let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
         let answer = client.fetched(fetch, false).await?;
-        let record = answer.records.first().ok_or(Error::BadAnswer { what: "an answer without a record" })?;
-        Ok(LastRead { run_id: answer.run_id, ..LastRead::of(record) })
+        LastRead::in_answer(&answer, offset).ok_or(Error::BadAnswer { what: "an answer without a record" })
     }
 
     /// Reads the record again, and returns the run id of the node. A trimmed record cannot be compared, and passes

@@ -1,6 +1,7 @@
 //! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and repeats
 //! failed calls where this cannot write records twice.
 
+mod compare;
 mod coordinator;
 mod groups;
 mod health;

@@ -125,6 +125,12 @@ impl ClusterTail {
         self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
     }
 
+    /// The index of the Raft entry with the last record that the current stream has received. It orders the records of
+    /// different partitions, whose append times can be equal.
+    pub fn entry_index(&self) -> Option<u64> {
+        self.stream.as_ref().map(|stream| stream.records.entry_index)
+    }
+
     fn returned(&mut self, record: &Record) {
         self.start = Start::Offset(record.offset + 1);
         self.last = Some(LastRead::of(record));

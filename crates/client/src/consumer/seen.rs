@@ -17,7 +17,7 @@ impl Seen {
     }
 
     pub fn note(&mut self, partition: u32, record: LastRead) {
-        if self.0.get(&record.run_id).is_none_or(|(_, newest)| newest.append_time_ms <= record.append_time_ms) {
+        if self.0.get(&record.run_id).is_none_or(|(_, newest)| newest.entry_index <= record.entry_index) {
             self.0.insert(record.run_id, (partition, record));
         }
     }
@@ -32,7 +32,7 @@ impl Seen {
 
     /// One history has all records of `checked`, so the newest of them stands for the others from now on.
     pub fn note_checked(&mut self, checked: &Seen) {
-        let newest = checked.0.values().max_by_key(|(_, record)| record.append_time_ms);
+        let newest = checked.0.values().max_by_key(|(_, record)| record.entry_index);
         self.0.retain(|run_id, seen| checked.0.get(run_id) != Some(seen) || newest == Some(seen));
     }
 }
@@ -43,14 +43,16 @@ mod tests {
 
     #[test]
     fn a_record_of_another_run_replaces_an_older_one_only_after_a_check_of_both() {
-        let record = |run_id, append_time_ms| LastRead { offset: 0, content: None, append_time_ms, run_id };
-        let times = |seen: &Seen| seen.0.values().map(|(_, record)| record.append_time_ms).collect::<Vec<_>>();
+        let record = |run_id, entry_index| LastRead { offset: 0, content: None, entry_index, run_id };
+        let indexes = |seen: &Seen| seen.0.values().map(|(_, record)| record.entry_index).collect::<Vec<_>>();
         let mut seen = Seen::default();
-        [(1, 10), (1, 30), (1, 20), (2, 40), (3, 5)].into_iter().for_each(|(run, ms)| seen.note(0, record(run, ms)));
-        assert_eq!(times(&seen), [30, 40, 5]);
+        [(1, 10), (1, 30), (1, 20), (2, 40), (3, 5)]
+            .into_iter()
+            .for_each(|(run, index)| seen.note(0, record(run, index)));
+        assert_eq!(indexes(&seen), [30, 40, 5]);
         let checked = seen.clone();
         seen.note(0, record(3, 6));
         seen.note_checked(&checked);
-        assert_eq!(times(&seen), [40, 6]);
+        assert_eq!(indexes(&seen), [40, 6]);
     }
 }

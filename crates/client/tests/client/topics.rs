@@ -134,3 +134,17 @@ async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn the_order_of_the_log_decides_between_partitions_with_equal_append_times() {
+    with_topic(async |topic| {
+        topic.create_topic(partitions(3)).await.unwrap();
+        for number in [2, 0, 1, 0] {
+            topic.partition(number).produce(record("a")).await.unwrap();
+            let mut ends = topic.info().await.unwrap().partitions;
+            ends.iter_mut().for_each(|end| end.last_time_ms = 1);
+            assert_eq!(topic.newest_partition((0..).zip(ends)).await.unwrap().unwrap().0, number);
+        }
+    })
+    .await;
+}

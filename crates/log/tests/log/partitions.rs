@@ -141,6 +141,7 @@ fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
     relocate(&mut log, until, 1 << 20);
     let read = log.reader.batches(log.writer.state().topics.location(THIN), 4, 8, 60_000).unwrap();
     assert_eq!(read.iter().map(|stored| stored.batch.bytes().is_unique()).collect::<Vec<_>>(), [true; 3]);
+    assert_eq!(read[0].index, LAST + 1);
 }
 
 #[test]

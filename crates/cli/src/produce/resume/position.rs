@@ -28,12 +28,13 @@ pub enum Lost {
 impl Witness {
     /// The newest record of the partitions to which the producer has written. `None` also if the cluster does not answer.
     pub async fn of(cluster: &Cluster, state: &State) -> Option<Witness> {
-        let ends = cluster.describe().await.ok()?.topic?.partitions.into_iter().enumerate();
-        let written = ends.filter(|(partition, _)| state.sent_records.get(*partition).is_some_and(|sent| *sent > 0));
-        let (partition, end) = written.max_by_key(|(_, end)| end.last_time_ms)?;
+        let ends = (0..).zip(cluster.describe().await.ok()?.topic?.partitions);
+        let written =
+            ends.filter(|(partition, _)| state.sent_records.get(*partition as usize).is_some_and(|sent| *sent > 0));
+        let (partition, end) = cluster.newest_partition(written).await.ok()??;
         let offset = end.next_offset.checked_sub(1)?;
-        let fingerprint = cluster.partition(partition as u32).consume(offset).await.ok().as_ref().map(fingerprint);
-        Some(Witness { partition: partition as u32, offset, append_time_ms: end.last_time_ms, fingerprint })
+        let fingerprint = cluster.partition(partition).consume(offset).await.ok().as_ref().map(fingerprint);
+        Some(Witness { partition, offset, append_time_ms: end.last_time_ms, fingerprint })
     }
 
     /// Checks that the topic has the record, or has trimmed its offset.
