@@ -21,6 +21,8 @@ use tokio::sync::{mpsc, oneshot};
 const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How often the group's leader asks for the partitions of the topics.
 const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
+/// How long a group's leader may take to learn of a topic, and to begin the next rebalance.
+const UNASSIGNED_MAX: Duration = Duration::from_secs(10);
 /// The pause after all tries of a call have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -119,6 +121,9 @@ impl Member {
             (assigned.difference(&owned).copied().collect(), owned.difference(&assigned).copied().collect());
         let start = self.session.options.start;
         let starts = self.with_heartbeats(|| take(&shared, &added, start)).await?;
+        if assigned.is_empty() && moved.is_empty() {
+            self.wait_for_another_reader().await?;
+        }
         let _ = self.changes.send(Change::Assigned(starts));
         if !moved.is_empty() {
             self.give_up(moved).await?;
@@ -137,8 +142,39 @@ impl Member {
         }
     }
 
+    /// A member without partitions has nothing to do only if other members read its topic. The group's leader assigns
+    /// no topic that it cannot see.
+    async fn wait_for_another_reader(&mut self) -> Result<(), Setback> {
+        let (shared, options) = (self.session.shared.clone(), &self.session.options);
+        // In a cooperative rebalance, a partition has no member until its last one has joined again.
+        let is_cooperative = options.strategies.contains(&Strategy::CooperativeSticky);
+        let longest = if is_cooperative { UNASSIGNED_MAX.max(options.rebalance_timeout) } else { UNASSIGNED_MAX };
+        // The time in which the cluster does not answer does not count.
+        let mut waited = Duration::ZERO;
+        loop {
+            let group = self.with_heartbeats(|| shared.cluster.describe_group(&shared.group)).await?;
+            let own = group.topics.iter().filter(|topic| topic.name == self.session.topic);
+            if own.flat_map(|topic| &topic.partitions).any(|partition| !partition.member_id.is_empty()) {
+                return Ok(());
+            }
+            self.heartbeat_after_pause().await?;
+            waited += self.heartbeat_pause();
+            if waited > longest {
+                let what = format!(
+                    "its leader gives the topic {:?} to no member; let all members read this topic, or use another group",
+                    self.session.topic
+                );
+                return Err(Error::Server(ApiError::GroupRefused { name: group.name, what }).into());
+            }
+        }
+    }
+
+    fn heartbeat_pause(&self) -> Duration {
+        HEARTBEAT_PAUSE_MAX.min(self.session.options.session_timeout / 6)
+    }
+
     async fn heartbeat_after_pause(&mut self) -> Result<(), Setback> {
-        clock::sleep(HEARTBEAT_PAUSE_MAX.min(self.session.options.session_timeout / 6)).await;
+        clock::sleep(self.heartbeat_pause()).await;
         self.session.heartbeat().await
     }
 
@@ -166,7 +202,9 @@ impl Member {
             };
             match result {
                 Ok(done) => return Ok(done),
-                Err(Error::Server(ApiError::StaleMember { .. })) => return Err(Setback::Removed),
+                Err(Error::Server(ApiError::StaleMember { .. } | ApiError::UnknownGroup { .. })) => {
+                    return Err(Setback::Removed);
+                }
                 Err(error) => self.pause_after(error).await?,
             }
         }

@@ -4,7 +4,8 @@ use super::Secured;
 use super::requests::{grpc, http_text, produce};
 use super::table::{FOR_EVERYONE, TABLE};
 use crate::cluster::within;
-use crate::node::{SOON, must, text};
+use crate::node::{SOON, must, seedlog, text};
+use crate::process::Process;
 use seedlog_api::v1::ProduceRequest;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_client::kafka::messages::MetadataRequest;
@@ -47,6 +48,23 @@ fn the_commands_work_with_rights_for_one_topic() {
         assert!(!run(command).contains("default"), "{command}");
     }
     assert!(!node.stderr().contains("audit"), "{}", node.stderr());
+}
+
+#[test]
+fn a_member_fails_if_the_leader_of_its_group_cannot_see_its_topic() {
+    let Secured { node, certs, .. } = &start();
+    let command = |caller, line: &str| {
+        let mut command = seedlog(&line.split(' ').collect::<Vec<_>>());
+        command.args(certs.trust()).args(certs.show(caller)).args(["--addr", &node.rpc]);
+        command
+    };
+    let as_root = |line: &str| command("root-client", line).output().unwrap();
+    assert!(as_root("produce -t orders -m paid").status.success() && as_root("produce -m unread").status.success());
+    let _leader = Process::start("leader", &mut command("shop", "consume -t orders --group shop --follow"));
+    within(SOON, || text(&as_root("group describe shop").stdout).contains("orders").then_some(()));
+    let unassigned = as_root("consume --group shop");
+    assert_eq!(unassigned.status.code(), Some(1), "{unassigned:?}");
+    assert!(text(&unassigned.stderr).contains("gives the topic \"default\" to no member"), "{unassigned:?}");
 }
 
 #[tokio::test]
