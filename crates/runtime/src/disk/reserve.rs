@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex};
 
 /// The node overwrites this file, so the name must differ from those of other programs.
 const FILE: &str = "seedlog.reserve";
-/// The file grows and shrinks by this much. Another program may take what an operation leaves of a step.
+/// The file grows and shrinks by this much. The space passes through the file system, so a program that goes on writing
+/// takes what an operation leaves of a step, and sometimes a whole step.
 const STEP_BYTES: u64 = 256 << 10;
 
 /// A disk whose free space includes the file `seedlog.reserve`. [`Disk::free_bytes`] creates the file and fills it up again.
@@ -44,21 +45,26 @@ impl ReservingDisk {
         if is_full(&done) {
             let mut is_whole = self.is_whole.lock().expect("no holder panics");
             *is_whole = false;
-            while is_full(&done) && self.shrink().unwrap_or(false) {
+            while is_full(&done)
+                && let Ok(Some(file)) = self.shrink()
+            {
                 done = operation();
+                // Some file systems use freed blocks again only after a sync. On the others, the sync would only give
+                // another program the time to take them.
+                if is_full(&done) && file.sync_data().is_ok() {
+                    done = operation();
+                }
             }
         }
         done
     }
 
-    /// Returns whether the file had space to give.
-    fn shrink(&self) -> io::Result<bool> {
+    /// Returns the file if it had space to give.
+    fn shrink(&self) -> io::Result<Option<Arc<dyn File>>> {
         let file = self.disk.open(&self.path, OpenMode::ReadWrite)?;
         let len = file.len()?;
         file.set_len(len.saturating_sub(STEP_BYTES))?;
-        // Some file systems use freed blocks again only after a sync.
-        file.sync_data()?;
-        Ok(len > 0)
+        Ok((len > 0).then_some(file))
     }
 
     fn fill(&self) -> io::Result<()> {
@@ -217,5 +223,23 @@ mod tests {
         plain.set_space_bytes(None);
         disk.free_bytes(dir).unwrap();
         assert_eq!(reserved_bytes(&plain, dir), 4 * STEP_BYTES);
+    }
+
+    #[test]
+    fn a_program_that_fills_the_disk_during_each_sync_does_not_get_the_reserve() {
+        let (plain, dir) = (SimDisk::new(1), Path::new("/data"));
+        plain.create_dir_all(dir).unwrap();
+        let disk = ReservingDisk::new(Arc::new(plain.clone()), dir, 4 * STEP_BYTES);
+        disk.free_bytes(dir).unwrap();
+        plain.set_space_bytes(Some(plain.used_bytes()));
+        let filled = plain.clone();
+        plain.observe(Box::new(move |event| {
+            if event.operation == "sync" {
+                filled.set_space_bytes(Some(filled.used_bytes()));
+            }
+        }));
+
+        disk.open(&dir.join("file"), OpenMode::CreateNew).unwrap().write_all_at(&[1], 0).unwrap();
+        assert_eq!(reserved_bytes(&plain, dir), 3 * STEP_BYTES);
     }
 }
