@@ -12,6 +12,7 @@ use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, buggify, clock};
 use std::ops::Range;
+use std::pin::pin;
 use std::time::Duration;
 
 impl Service {
@@ -129,28 +130,33 @@ impl Reader {
     }
 
     /// The read is a task, because the transport stops polling when a client does not read its answers. The read
-    /// would then keep one of the few places for reads, and its records would not count.
+    /// would then keep one of the few places for reads, and its records would not count. The task ends as soon as its
+    /// connection must close.
     pub(crate) async fn fetch(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
         let reader = self.clone();
-        Task::spawn(async move { reader.fetch_here(from, shape).await }).await
+        let read =
+            async move { reader.service.caller().account.while_open(pin!(reader.fetch_here(from, shape))).await };
+        Task::spawn(read).await.ok_or_else(|| ApiError::NotReady { what: "the node closes this connection".into() })?
     }
 
     async fn fetch_here(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
         let Shape { field, records_max, bytes_max } = shape;
         let records_max = if buggify!("few_records") { 1 } else { records_max };
+        let account = &self.service.caller().account;
         // A read past the end asks the leader, and must not delay the other reads of the connection.
-        let _turn =
-            if from < self.partition.range().1 { self.service.caller().account.begin_read().await } else { None };
+        let _turn = if from < self.partition.range().1 { account.begin_read().await } else { None };
         let kept = self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.failed(error))?;
         let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
         let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, self.number, from)).collect();
         let mut answer = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
         let mut bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
+        // The batches count before the next wait, because further reads go on meanwhile.
+        let mut charge = account.charge(bytes);
         if field == Field::Batches {
             answer.batches = batches;
         } else {
             // Decoded records can take far more memory than their batches, and count only afterwards.
-            self.service.caller().account.turn().await;
+            account.turn().await;
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
             (answer.records, bytes) = self
@@ -167,7 +173,7 @@ impl Reader {
         self.service.traffic().consumed.add(next - from, bytes as u64);
         let elements =
             answer.records.iter().map(|record| 1 + record.headers.len()).sum::<usize>() + answer.batches.len();
-        let charge = self.service.caller().account.charge(bytes + elements * size_of::<Record>());
+        charge.set(bytes + elements * size_of::<Record>());
         answer.record = answer.records.pop_if(|_| field == Field::Record);
         Ok(Fetched { answer, next, charge })
     }

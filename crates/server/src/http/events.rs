@@ -104,7 +104,9 @@ fn event(answer: Result<ConsumeResponse, ApiError>, cluster: &str, as_text: bool
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
             let id = id(&record, cluster, consumed.topic_id);
-            Event::default().id(id).data(json(&RecordOut::of(record, as_text)))
+            // The event copies the JSON, so the record must be dropped by then.
+            let data = json(&RecordOut::of(record, as_text));
+            Event::default().id(id).data(data)
         }
         Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
     }
