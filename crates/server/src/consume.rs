@@ -253,3 +253,20 @@ fn sent(stored: &seedlog_log::StoredBatch, partition: u32, from: u64) -> StoredB
         append_time_ms: i64::try_from(stored.append_time_ms).unwrap_or(i64::MAX),
     }
 }
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+    use seedlog_runtime::memory::accounts;
+    use seedlog_runtime::rpc::Caller;
+
+    #[tokio::test]
+    async fn the_read_of_a_connection_that_must_close_ends_and_keeps_no_batches() {
+        let caller = Caller { account: accounts().open(), ..Caller::default() };
+        let service = crate::testing::serving().await.called_by(Some(&caller));
+        assert!(service.consume(ConsumeRequest::default()).await.is_ok());
+        caller.account.close();
+        let read = clock::timeout(Duration::from_secs(30), service.consume(ConsumeRequest::default())).await;
+        assert!(matches!(read, Ok(Err(ApiError::NotReady { .. }))), "{read:?}");
+    }
+}

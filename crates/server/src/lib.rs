@@ -45,6 +45,8 @@ mod servers;
 mod service;
 mod similar;
 mod stopping;
+#[cfg(all(test, not(madsim)))]
+mod testing;
 mod topics;
 mod traffic;
 

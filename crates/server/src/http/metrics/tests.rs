@@ -5,19 +5,14 @@ use crate::endpoints::{Endpoints, Stage};
 use crate::http::answer::tests::text;
 use crate::http::hosts::Hosts;
 use crate::http::routes;
-use crate::limits::Limits;
-use crate::service::{GossipView, Service};
-use crate::stopping::Stopping;
+use crate::testing::{serving, serving_from};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header;
 use seedlog_log::TopicChange;
-use seedlog_raft::{Node, NodeConfig};
-use seedlog_runtime::disk::{Disk as _, SimDisk};
-use seedlog_trace::{Sampling, TRACEPARENT, Tracer};
+use seedlog_runtime::disk::SimDisk;
+use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
 
 const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_build", "info"),
@@ -108,24 +103,6 @@ const AFTER_A_SCRUB: (&str, &str) = ("seedlog_scrub_ended_timestamp_seconds", "g
 
 fn starting() -> Stage {
     Endpoints::new("127.0.0.1:8400", "it reads its log", None).stage().borrow().clone()
-}
-
-/// A node whose log has one record.
-async fn serving() -> Service {
-    serving_from(&SimDisk::new(1)).await
-}
-
-async fn serving_from(disk: &SimDisk) -> Service {
-    disk.create_dir_all("/groups/0".as_ref()).unwrap();
-    let mut config = NodeConfig { scrub_bytes_per_s: 0, ..NodeConfig::new(0xA, 0xC, "127.0.0.1:8400") };
-    config.log.segment_bytes_max = 4096;
-    // Only calls of clients with a trace of their own are traced.
-    config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;
-    let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config).await.unwrap();
-    node.monitor().ready().await.unwrap();
-    node.default_partition().produce(vec!["a record".into()]).await.unwrap();
-    let (rpc_addr, stopping) = ("127.0.0.1:8400".to_owned(), Stopping::default());
-    Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
 }
 
 async fn scrape(stage: Stage) -> String {
