@@ -116,10 +116,6 @@ fn a_voter_that_the_cluster_needs_is_not_removed() {
     let [dead, needed] = [1, 2].map(|more| cluster.text((leader + more) % 3, "name"));
     signal("-KILL", &cluster.pid(cluster.number(dead)));
     let addr = ["--addr", cluster.text(leader, "rpc_addr")];
-    let is_noticed =
-        |line: &str| line.starts_with("seedlog_peer_reachable") && line.contains(dead) && line.ends_with(" 0");
-    let metrics = || get(cluster.text(leader, "http_addr"), "/metrics").unwrap().body;
-    within(SOON, || metrics().lines().any(is_noticed).then_some(()));
     let said = text(&run(&[&["cluster", "remove", needed], &addr[..]].concat(), b"").stderr);
     assert!(said.contains("only 1 of its 2 voters would answer") && said.contains(dead), "{said}");
     must(&[&["produce", "-m", "a"], &addr[..]].concat(), b"");

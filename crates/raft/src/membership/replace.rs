@@ -1,7 +1,6 @@
 //! Replaces a voter by another node in a single change, so that the number of voters never drops.
 //!
-//! Here a node is alive if the leader itself has heard from it within the longest time that a follower waits for a
-//! heartbeat. Gossip plays no part.
+//! Here a node is alive if it answers the leader itself. Gossip plays no part.
 
 use crate::error::ChangeError;
 use crate::membership::Membership;
@@ -87,17 +86,21 @@ impl Membership {
         }
     }
 
-    /// Returns when this leader has heard from a majority of `voters`. A new leader has not heard from anyone yet.
+    /// Returns when a majority of `voters` has answered a new request of this leader. An earlier answer does not count,
+    /// because its voter may have died since.
     ///
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
     /// change back.
     pub(super) async fn majority_answers(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
-        let deadline = clock::now() + self.node.config().patience();
+        let began = clock::now();
+        let deadline = began + self.node.config().heartbeat + self.node.config().patience();
         loop {
             let status = self.leading_status()?;
-            let is_silent = |member: &&Member| voters.contains(&member.node_id) && !self.is_heard(member.node_id);
+            let is_silent = |member: &&Member| {
+                voters.contains(&member.node_id) && !self.is_heard_within(member.node_id, began.elapsed())
+            };
             let silent: Vec<String> = status.members.iter().filter(is_silent).map(Member::shown).collect();
             let alive = voters.len() - silent.len();
             if alive > voters.len() / 2 {
@@ -116,10 +119,15 @@ impl Membership {
 
     /// Whether this leader has heard from `node_id` recently.
     pub(super) fn is_heard(&self, node_id: u64) -> bool {
+        self.is_heard_within(node_id, self.node.config().patience())
+    }
+
+    /// Whether `node_id` has answered a request that this leader sent at most `longest` ago.
+    fn is_heard_within(&self, node_id: u64, longest: Duration) -> bool {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&node_id).copied().flatten());
-        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(self.node.config().patience()))
+        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(longest))
     }
 }
 

@@ -306,9 +306,6 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     let (dead, other) = ((leads + 1) % 3, (leads + 2) % 3);
     let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
     machines[dead].kill();
-    while node.monitor().is_reachable(dead as u64 + 1) {
-        clock::sleep(Duration::from_millis(10)).await;
-    }
     let remove = |at: usize| {
         let node = node.clone();
         host.spawn(async move { node.membership().remove_member(at as u64 + 1).await })
