@@ -8,7 +8,7 @@ use crate::names::check_new_name;
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_log::FeatureLevel;
-use seedlog_raft::{ChangeError, LAG_MAX, Node, Peer, Role, Status};
+use seedlog_raft::{ChangeError, Node, Peer, Role, Status};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{buggify, select, watch};
 use std::collections::{BTreeMap, BTreeSet};
@@ -254,9 +254,8 @@ fn is_alive(status: &Status, seen: &Members, node_id: u64) -> bool {
 fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> Option<Change> {
     let is_alive = |node_id| is_alive(status, seen, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
-    let last = status.last_index.unwrap_or(0);
     for learner in status.members.iter().filter(|member| !member.voter && is_alive(member.node_id)) {
-        if learner.matched_index.is_none_or(|matched| matched + LAG_MAX < last) {
+        if learner.matched_index < Some(status.caught_up_index) {
             continue;
         }
         let replaces = status.members.iter().find(|m| m.voter && m.name == learner.name).map(|m| m.node_id);
@@ -354,6 +353,7 @@ mod tests {
             last_index: Some(100),
             committed_index: Some(100),
             applied_index: Some(100),
+            caught_up_index: 36,
             kept_records: 0,
             appended_records: 0,
             level: FeatureLevel::FIRST,

@@ -77,7 +77,6 @@ pub use journal::{Action, Step};
 pub use measures::Measures;
 pub use membership::Membership;
 pub use membership::changes::Changes;
-pub use membership::replace::LAG_MAX;
 pub use monitor::Monitor;
 pub use node::Node;
 pub use observe::{Observation, ObservedVote};

@@ -79,7 +79,7 @@ impl Monitor {
     pub fn status(&self) -> Status {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
-        status::status(&metrics, self.node.progress().now(), self.node.addresses(), self.node.stop_reason().is_some())
+        status::status(&metrics, &self.node)
     }
 
     /// As [`Node::stop_reason`].

@@ -4,6 +4,7 @@ use crate::backlog::Backlog;
 use crate::held_back::HeldBack;
 use crate::journal::Journal;
 use crate::late_clock::LateClock;
+use crate::membership::catch_up::CatchUp;
 use crate::peer::addresses::Addresses;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{Forwarder, Peers};
@@ -73,6 +74,7 @@ pub(crate) struct Group {
     pub is_out_of_service: watch::Sender<bool>,
     /// This node has been without a leader for longer than an election takes.
     pub is_leader_silent: AtomicBool,
+    pub catch_up: CatchUp,
     /// Whether the disk was stalled at the last two checks. The node reports this to its leader or its followers.
     pub is_disk_stalled: AtomicBool,
     /// What this node knows of its own membership. `ready.rs` updates both.

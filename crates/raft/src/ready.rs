@@ -5,6 +5,7 @@
 //! [`NodeConfig::silence_max`](crate::NodeConfig): by this node if it leads, else by its leader, whose requests say so.
 
 use crate::error::NotReady;
+use crate::leader::Leading;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
@@ -355,13 +356,15 @@ fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) 
     seen.membership_config.membership().get_joint_config().iter().all(has_majority)
 }
 
-/// Keeps up to date what [`Monitor::why_not_ready`] needs. Runs until the node stops.
+/// Keeps up to date what [`Monitor::why_not_ready`] and the promotion of learners need. Runs until the node stops.
 pub async fn run(node: Node) {
     let following = async {
         let (mut stuck, mut leaderless_since) = (Stuck::default(), None);
         loop {
             let has_asked = update(&node, &mut stuck).await;
             let why = node.monitor().why_not_ready();
+            let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
+            node.group.catch_up.note(node.progress().now().last.map(|last| last.index).filter(|_| leads));
             let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
             leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
             let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());

@@ -5,6 +5,7 @@ use crate::coordinator;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
+use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
 use crate::node::{Group, Node, reason_of};
 use crate::peer::{Forwarder, Network, Peers};
@@ -162,6 +163,7 @@ impl Node {
                 pristine,
                 is_out_of_service: watch::channel(false).0,
                 is_leader_silent: AtomicBool::new(false),
+                catch_up: CatchUp::default(),
                 is_disk_stalled: AtomicBool::new(false),
                 was_member,
                 is_removed: AtomicBool::new(false),

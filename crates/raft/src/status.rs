@@ -1,7 +1,6 @@
 //! [`Status`]: what a node reports about itself and the members of its cluster.
 
-use crate::peer::addresses::Addresses;
-use crate::storage::applied::Applied;
+use crate::node::Node;
 use crate::types::TypeConfig;
 use openraft::{RaftMetrics, ServerState};
 use seedlog_log::FeatureLevel;
@@ -25,6 +24,8 @@ pub struct Status {
     pub last_index: Option<u64>,
     pub committed_index: Option<u64>,
     pub applied_index: Option<u64>,
+    /// A learner of this leader has caught up when its log reaches this index.
+    pub caught_up_index: u64,
     /// The records that all topics have now.
     pub kept_records: u64,
     /// All records that were ever appended.
@@ -65,7 +66,8 @@ impl Member {
     }
 }
 
-pub fn status(metrics: &RaftMetrics<TypeConfig>, applied: Applied, addresses: &Addresses, stopped: bool) -> Status {
+pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
+    let (applied, addresses, stopped) = (node.progress().now(), node.addresses(), node.stop_reason().is_some());
     let membership = metrics.membership_config.membership();
     let matched = |id: &u64| metrics.replication.as_ref()?.get(id)?.as_ref().map(|matched| matched.index);
     let members = membership.nodes().map(|(id, peer)| Member {
@@ -95,6 +97,7 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, applied: Applied, addresses: &A
         last_index: metrics.last_log_index,
         committed_index: metrics.local_committed.map(|id| id.index),
         applied_index: applied.last.map(|last| last.index),
+        caught_up_index: node.group.catch_up.index(metrics.last_log_index),
         kept_records: applied.kept_records,
         appended_records: applied.appended_records,
         level: applied.level,

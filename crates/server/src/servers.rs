@@ -163,6 +163,7 @@ mod tests {
             last_index: Some(9),
             committed_index: None,
             applied_index: None,
+            caught_up_index: 0,
             kept_records: 0,
             appended_records: 0,
             level: FeatureLevel::FIRST,

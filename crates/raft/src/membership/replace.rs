@@ -13,8 +13,6 @@ use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A log has caught up if it is at most this many entries behind the leader's.
-pub const LAG_MAX: u64 = 64;
 /// How long a replacement waits for the new node to catch up. A node that needs the whole log takes longer; the caller
 /// must try again then.
 const CATCH_UP_MAX: Duration = Duration::from_secs(5);
@@ -70,7 +68,7 @@ impl Membership {
             let matched = matched.ok_or(ChangeError::NoMember { node_id })?.matched_index;
             let behind = status.last_index.map_or(0, |last| (last + 1).saturating_sub(matched.map_or(0, |at| at + 1)));
             let heard = self.is_heard(node_id);
-            if behind <= LAG_MAX && heard {
+            if matched >= Some(status.caught_up_index) && heard {
                 return Ok(());
             }
             select! {

@@ -1,7 +1,7 @@
 //! Chooses the voter that takes over the leadership. A leader that begins a transfer accepts no more entries and sends
 //! no more heartbeats, even if the other voter never answers. So the leader first asks this voter.
 
-use super::replace::LAG_MAX;
+use super::catch_up::LAG_MAX;
 use crate::error::ChangeError;
 use crate::membership::Membership;
 use crate::peer::status_reason;

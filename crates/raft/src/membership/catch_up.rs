@@ -1,0 +1,50 @@
+//! Says when a learner has caught up: when it is behind by less than an election timeout. A fixed number of entries is
+//! not enough, because a busy leader commits hundreds of them during one sync of the learner. Source: Ongaro,
+//! *Consensus: Bridging Theory and Practice*, section 4.2.1.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+
+/// A lag of this many entries never counts.
+pub const LAG_MAX: u64 = 64;
+/// By how many heartbeats a learner may be behind.
+const HEARTBEATS: usize = 8;
+
+/// The committed indexes of a leader at its last heartbeats, the oldest first.
+#[derive(Default)]
+pub struct CatchUp(Mutex<VecDeque<u64>>);
+
+impl CatchUp {
+    /// Call this once for each heartbeat, with `None` unless this node is a ready leader.
+    pub fn note(&self, committed: Option<u64>) {
+        let mut indexes = self.0.lock().expect("no holder panics");
+        let Some(committed) = committed else { return indexes.clear() };
+        if indexes.len() == HEARTBEATS {
+            indexes.pop_front();
+        }
+        indexes.push_back(committed);
+    }
+
+    /// The index that a learner must have. `last` is the last index of the leader.
+    pub fn index(&self, last: Option<u64>) -> u64 {
+        let earlier = self.0.lock().expect("no holder panics").front().copied();
+        earlier.unwrap_or(u64::MAX).min(last.unwrap_or(0).saturating_sub(LAG_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_allowed_lag_grows_with_the_rate_of_commits() {
+        let catch_up = CatchUp::default();
+        (1..=20).for_each(|heartbeat| catch_up.note(Some(1000 * heartbeat)));
+        assert_eq!(catch_up.index(Some(20_000)), 13_000);
+        (0..HEARTBEATS).for_each(|_| catch_up.note(Some(20_000)));
+        assert_eq!(catch_up.index(Some(20_000)), 20_000 - LAG_MAX);
+        // Another node has led meanwhile.
+        catch_up.note(None);
+        assert_eq!(catch_up.index(Some(90_000)), 90_000 - LAG_MAX);
+    }
+}
