@@ -8,7 +8,7 @@ use crate::names::check_new_name;
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_log::FeatureLevel;
-use seedlog_raft::{ChangeError, Node, Peer, Role, Status};
+use seedlog_raft::{ChangeError, Node, Peer, Role, Status, VOTERS_MAX};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{buggify, select, watch};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +16,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The most voters. More of them make a majority slower, but hardly safer.
-const VOTERS_MAX: usize = 7;
 /// The pause before a failed change is tried again.
 const AGAIN: Duration = Duration::from_millis(500);
 /// The failure of a change is logged once, when it has come this often. A node that joins may not serve yet.

@@ -6,6 +6,7 @@
 
 use crate::error::NotReady;
 use crate::leader::Leading;
+use crate::membership::VOTERS_MAX;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
@@ -64,12 +65,15 @@ pub enum Unready {
     /// its reads fail.
     #[error("this node has not applied all committed entries yet")]
     CatchingUp,
+    /// The node is new, or has a new disk. Until it votes, the cluster may not survive the restart of a voter.
+    #[error("the leader has not made this node a voter yet")]
+    NotVotingYet,
 }
 
 impl Unready {
     /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
     pub fn is_lasting(&self) -> bool {
-        !matches!(self, Unready::NoLeader | Unready::CatchingUp)
+        !matches!(self, Unready::NoLeader | Unready::CatchingUp | Unready::NotVotingYet)
     }
 }
 
@@ -196,9 +200,20 @@ impl Monitor {
                 Some(Unready::LeaderSilent { longest: self.node.config().election_max() })
             }
             (false, _) => Some(Unready::NoLeader),
-            (true, Some(last)) if last.term == seen.current_term && !is_behind(last.index) => None,
+            (true, Some(last)) if last.term == seen.current_term && !is_behind(last.index) => {
+                self.awaits_promotion(&seen).then_some(Unready::NotVotingYet)
+            }
             (true, _) => Some(Unready::CatchingUp),
         }
+    }
+
+    /// Whether this node does not vote, although a place is free or a voter has its name. A change that is half done
+    /// still needs a majority of the old voters.
+    fn awaits_promotion(&self, seen: &RaftMetrics<TypeConfig>) -> bool {
+        let (membership, name) = (seen.committed_membership_config.membership(), &self.node.config().node_name);
+        let has_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == *name);
+        let old_voters = membership.get_joint_config().first().filter(|voters| !voters.contains(&seen.id));
+        old_voters.is_some_and(|voters| voters.len() < VOTERS_MAX || voters.iter().any(has_name))
     }
 
     /// Whether a majority of the voters answers, as far as this node or its leader knows.

@@ -24,6 +24,7 @@ impl Service {
             Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
             Unready::LeaderSilent { .. } | Unready::NoLeader => "NO_LEADER",
             Unready::CatchingUp => "CATCHING_UP",
+            Unready::NotVotingYet => "NOT_VOTING_YET",
         });
         stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()
     }

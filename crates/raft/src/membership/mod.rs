@@ -21,6 +21,9 @@ use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 
+/// The most voters. More of them make a majority slower, but hardly safer.
+pub const VOTERS_MAX: usize = 7;
+
 /// Changes the members of the cluster, its leader and its feature level.
 #[derive(Clone, RefCastCustom)]
 #[repr(transparent)]

@@ -6,7 +6,7 @@ use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use seedlog_log::values;
-use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, add_peer_service};
+use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, Unready, add_peer_service};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_versions};
@@ -95,6 +95,8 @@ async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     let listener = Listener::bind(address(node_id)).await.unwrap();
     let mut config = NodeConfig::new(node_id, 7, address(node_id));
     config.bootstrap = node_id == 1;
+    // Node 4 is node 3 with a new disk.
+    config.node_name = format!("node-{}", node_id.min(NODES));
     config.log.segment_bytes_max = 2048;
     config.log.index_rows_max = 16;
     config.reserve_bytes = RESERVE_BYTES;
@@ -316,6 +318,24 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     assert_eq!(remove(dead).await.unwrap(), Ok(()));
     assert_eq!(remove(other).await.unwrap(), Ok(()));
     machines[leads].produce("alone").await;
+}
+
+#[tokio::test]
+async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
+    let machines = cluster().await;
+    machines[2].kill();
+    let (first, new) = (machines[0].node().await, Machine::build(4).node().await);
+    let replaced = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
+        let peer = Peer { name: "node-3".into(), rpc_addr: address(4), ..Peer::default() };
+        first.membership().add_learner(4, peer).await.unwrap();
+        while !new.membership().is_committed_member() {
+            clock::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!(new.monitor().why_not_ready(), Some(Unready::NotVotingYet));
+        first.membership().replace_member(3, 4, None).await.unwrap();
+        new.monitor().ready().await.unwrap();
+    });
+    replaced.await.unwrap();
 }
 
 #[tokio::test]
