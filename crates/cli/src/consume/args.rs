@@ -19,7 +19,8 @@ and there is no order between partitions. --from applies to each partition, -n a
 
 Without --follow the command reads one partition after the other, up to its end at the start of the command. If a
 node stops, the command continues with another node at the next record. If the log deletes records before the command
-has read them, the command fails; at the beginning of a partition with --from earliest, it warns and goes on.
+has read them, the command fails; with --group, or at the beginning of a partition with --from earliest, it warns and
+goes on.
 
 With --group the command shares the partitions with the other members of the group, and goes on where the group has
 stopped; --from applies only while the group has no offset in the topic. It commits what it has written out,
