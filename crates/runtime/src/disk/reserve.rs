@@ -233,10 +233,11 @@ mod tests {
         disk.free_bytes(dir).unwrap();
         plain.set_space_bytes(Some(plain.used_bytes()));
         let filled = plain.clone();
-        plain.observe(Box::new(move |event| {
-            if event.operation == "sync" {
-                filled.set_space_bytes(Some(filled.used_bytes()));
-            }
+        plain.observe(Box::new(move |event| match event.operation {
+            // As on ext4, the space is free before the sync.
+            "set length of" => filled.set_space_bytes(Some(filled.used_bytes() + STEP_BYTES)),
+            "sync" => filled.set_space_bytes(Some(filled.used_bytes())),
+            _ => {}
         }));
 
         disk.open(&dir.join("file"), OpenMode::CreateNew).unwrap().write_all_at(&[1], 0).unwrap();
