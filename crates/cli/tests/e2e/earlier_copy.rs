@@ -98,7 +98,7 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
     let dirs = Dirs::new();
     let node = dirs.start("data");
     let options = ConsumerOptions { commit_every: 10 * SOON, session_timeout: SOON, ..ConsumerOptions::default() };
-    must(&["topic", "create", "t", "--partitions", "2", "--addr", &node.rpc], b"");
+    must(&["topic", "create", "t", "--partitions", "3", "--addr", &node.rpc], b"");
     let produce = |node: &Node, partition, lines: &[u8]| {
         must(&["produce", "-t", "t", "-p", partition, "--addr", &node.rpc], lines)
     };
@@ -109,11 +109,16 @@ async fn a_member_does_not_commit_its_place_in_another_history() {
     }
     // The node is idle, and the copy knows the member.
     dirs.copy();
-    produce(&node, "0", b"old\n");
-    while member.poll(1).await.unwrap().is_empty() {}
+    for partition in ["0", "2"] {
+        produce(&node, partition, b"old\n");
+        while member.poll(1).await.unwrap().is_empty() {}
+    }
     node.kill();
 
     let node = dirs.start("copy");
+    // The member cannot compare its newest record.
+    produce(&node, "2", b"new\n");
+    must(&["topic", "trim", "t", "1", "-p", "2", "--yes", "--addr", &node.rpc], b"");
     produce(&node, "0", b"new\nnew\n");
     // This partition has lost nothing, so the member gets a newer record there.
     produce(&node, "1", b"newer\n");
