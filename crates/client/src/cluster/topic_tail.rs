@@ -69,6 +69,8 @@ struct Place {
     read_from: Start,
     /// No record to read is before this offset. `None`: only a read can tell.
     read_to: Option<u64>,
+    /// The first offset of the partition when the tail learnt of it.
+    first: u64,
     /// The end of the partition in the last description, and the append time of its last record.
     end: u64,
     last_time_ms: i64,
@@ -85,6 +87,7 @@ impl Place {
             next: start,
             read_from: start,
             read_to,
+            first: 0,
             end: 0,
             last_time_ms: 0,
             is_planned: false,
@@ -231,10 +234,14 @@ impl TopicTail {
         {
             let (cluster, start) = (self.cluster.partition(partition), self.places[&partition].read_from);
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let history = self.places[&partition].history.clone();
+            let (history, first) = (self.places[&partition].history.clone(), self.places[&partition].first);
             let reading = Task::spawn(async move {
                 let history = &history;
-                cluster.ask(|client| async move { history.fetch(&client, fetch).await }, wait, false).await
+                let read = cluster.ask(|client| async move { history.fetch(&client, fetch).await }, wait, false).await;
+                if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
+                    tracing::warn!(partition, "the log has deleted the offsets {first}..{end} before this read");
+                }
+                read
             });
             self.reads.push_back((partition, reading));
         }
@@ -293,7 +300,7 @@ impl TopicTail {
                 Start::Offset(_) => Place::at(self.start, None),
                 Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
             };
-            let place = self.places.entry(number).or_insert(new);
+            let place = self.places.entry(number).or_insert(Place { first: partition.first_offset, ..new });
             if end < place.end || (end > 0 && end == place.end && partition.last_time_ms != place.last_time_ms) {
                 // The node is behind, or the partition has lost records.
                 place.read_to = None;
@@ -311,10 +318,6 @@ impl TopicTail {
         place.is_planned = false;
         match read {
             Ok((batches, end)) => {
-                let first = batches[0].first_offset + u64::from(batches[0].skip);
-                if let (Start::Earliest, Some(earlier)) = (place.read_from, place.read_to.filter(|it| *it < first)) {
-                    tracing::warn!(partition, "the log has deleted the offsets {earlier}..{first} before this read");
-                }
                 (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
                 (self.received, self.current) = (Received::new(batches), partition);
             }
@@ -322,12 +325,29 @@ impl TopicTail {
             Err(Error::Server(ApiError::OffsetOutOfRange { asked, first, next }))
                 if (first..=next).contains(&asked) =>
             {
-                place.read_to = Some(asked);
+                // Only a read from an offset notices the next trim, and finds the record before the end.
+                place.read_to = place.read_from.offset();
+                (place.next, place.read_from) = (Start::Offset(asked), Start::Offset(asked));
             }
             Err(error) => return Err(error),
         }
         Ok(())
     }
+}
+
+/// The offset at which a first read began, if a trim may have moved it there. The partition began at `first` before.
+async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &Read) -> Option<u64> {
+    let began = match read {
+        Ok((batches, _)) => batches[0].first_offset + u64::from(batches[0].skip),
+        Err(error) => error.out_of_range()?.start,
+    };
+    let is_moved = match start {
+        Start::Earliest => first < began,
+        // A record before the start shows that the trim has deleted only older records.
+        Start::Time(_) => first < began && partition.offsets().await.is_ok_and(|kept| began <= kept.start),
+        Start::Offset(_) | Start::Latest => false,
+    };
+    is_moved.then_some(began)
 }
 
 impl fmt::Debug for TopicTail {

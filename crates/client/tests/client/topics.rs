@@ -148,3 +148,20 @@ async fn the_order_of_the_log_decides_between_partitions_with_equal_append_times
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_partition_that_is_emptied_before_its_first_read_is_read_from_an_offset() {
+    with_topic(async |topic| {
+        topic.create_topic(partitions(20)).await.unwrap();
+        for number in 0..20 {
+            topic.partition(number).produce(record("a")).await.unwrap();
+        }
+        let (mut tail, last) = (topic.topic_tail(Start::Earliest), topic.partition(19));
+        tail.next().await.unwrap();
+        last.trim(1).await.unwrap();
+        while tail.offset(19) != Some(1) {
+            _ = clock::timeout(Duration::from_millis(10), tail.next()).await;
+        }
+    })
+    .await;
+}
