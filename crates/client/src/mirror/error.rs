@@ -48,6 +48,11 @@ pub enum MirrorError {
     Diverged { topic: String, partition: u32, offset: u64 },
     #[error("the source has deleted the topic {topic:?} before all its records were copied")]
     Unfinished { topic: String },
+    #[error(
+        "the next offset of {topic:?}, partition {partition}, was {before} at the source and is {now} now: the source \
+         was restored, or has lost records"
+    )]
+    SourceWentBack { topic: String, partition: u32, before: u64, now: u64 },
     #[error("the source has deleted the topic {topic:?} and created it again; the destination has the earlier one")]
     TopicReplaced { topic: String },
     #[error(

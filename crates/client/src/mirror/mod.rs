@@ -8,6 +8,7 @@
 
 mod copy;
 mod error;
+mod first_ends;
 mod offsets;
 mod pair;
 mod run;

@@ -1,12 +1,13 @@
 //! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
 
+use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, News, Side};
 use crate::cluster::{PAUSE_LEAST, next_pause};
 use seedlog_api::v1::{Topic, TopicChange};
 use seedlog_runtime::clock;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
@@ -17,14 +18,12 @@ type Report<'a> = &'a mut (dyn FnMut(News) + Send);
 #[derive(Default)]
 struct Run {
     claimed: Claimed,
-    /// The ends of the source in the first round, by topic id and partition.
-    first_ends: Option<BTreeMap<(u32, u32), u64>>,
+    /// `None` before the first list of the topics.
+    first_ends: Option<FirstEnds>,
     /// The last records of all partitions were compared, and nothing has failed since.
     is_compared: bool,
     /// The copies that this run has begun, until they have moved to the first offsets of their sources.
     new_copies: BTreeSet<String>,
-    /// The topics that had records to copy in the last round.
-    lagging: BTreeSet<String>,
     offsets_copied: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
 }
@@ -68,18 +67,14 @@ impl Mirror {
         if !std::mem::replace(&mut run.is_compared, true) {
             report(News::Began(status));
         }
+        let first_ends = run.first_ends.get_or_insert_with(|| FirstEnds::of(&pairs));
+        if self.options.ends_at_end {
+            first_ends.update(&pairs)?;
+        }
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
-            if self.options.ends_at_end && run.lagging.contains(&topic) {
-                return Err(MirrorError::Unfinished { topic });
-            }
             report(News::SourceDeleted { topic });
         }
-        let first_ends = run.first_ends.get_or_insert_with(|| {
-            let ends =
-                pairs.iter().map(|pair| pair.partitions().map(|it| ((pair.source.id, it.partition), it.source.end)));
-            ends.flatten().collect()
-        });
         let mut turns = Vec::new();
         for pair in &mut pairs {
             let checked = pair.copy.clone();
@@ -94,7 +89,7 @@ impl Mirror {
             run.claimed.insert(pair.source.name.clone(), id);
             let pair = &*pair;
             for mut status in pair.partitions() {
-                let first_end = first_ends.get(&(pair.source.id, status.partition)).copied().unwrap_or(0);
+                let first_end = first_ends.end(pair.source.id, status.partition);
                 if status.destination.end < if self.options.ends_at_end { first_end } else { status.source.end } {
                     self.skip_trimmed(pair, &mut status, run.new_copies.contains(&pair.source.name), report).await?;
                     turns.push((pair, status));
@@ -102,7 +97,6 @@ impl Mirror {
             }
             run.new_copies.remove(&pair.source.name);
         }
-        run.lagging = turns.iter().map(|(pair, _)| pair.source.name.clone()).collect();
         self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
         let (turns, is_due) =
             (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));

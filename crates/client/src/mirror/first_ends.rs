@@ -1,0 +1,80 @@
+//! The records that a mirror must copy before it may end with a success.
+
+use super::MirrorError;
+use super::pair::Pair;
+use seedlog_api::v1::Topic;
+use std::collections::BTreeMap;
+
+/// The topics of the source as the first round saw them, by id, and whether their copies had these ends at the last look.
+pub(super) struct FirstEnds(BTreeMap<u32, (Topic, bool)>);
+
+fn end(topic: Option<&Topic>, partition: u32) -> u64 {
+    topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.next_offset)
+}
+
+impl FirstEnds {
+    pub fn of(pairs: &[Pair]) -> FirstEnds {
+        FirstEnds(pairs.iter().map(|pair| (pair.source.id, (pair.source.clone(), false))).collect())
+    }
+
+    /// The offset that the copy of the partition must reach.
+    pub fn end(&self, topic_id: u32, partition: u32) -> u64 {
+        end(self.0.get(&topic_id).map(|(topic, _)| topic), partition)
+    }
+
+    /// Checks that each topic is copied, or can still be copied.
+    ///
+    /// # Errors
+    /// If the source no longer has records that a copy lacks.
+    pub fn update(&mut self, pairs: &[Pair]) -> Result<(), MirrorError> {
+        let pairs: BTreeMap<u32, &Pair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
+        for (id, (first, is_copied)) in &mut self.0 {
+            let topic = first.name.clone();
+            let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
+                Some(pair) => pair,
+                None if *is_copied => continue,
+                None => return Err(MirrorError::Unfinished { topic }),
+            };
+            *is_copied = true;
+            for (partition, before) in (0..).zip(first.partitions.iter().map(|it| it.next_offset)) {
+                let now = end(Some(&pair.source), partition);
+                if now < before {
+                    return Err(MirrorError::SourceWentBack { topic, partition, before, now });
+                }
+                *is_copied &= before <= end(pair.copy.as_ref(), partition);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedlog_api::v1::Partition;
+
+    #[test]
+    fn the_source_must_keep_the_records_that_the_copy_lacks() {
+        let topic = |id, next_offset| Topic {
+            id,
+            partitions: vec![Partition { next_offset, ..Partition::default() }],
+            ..Topic::default()
+        };
+        // The end of the copy in the first round, and the source in the second round.
+        for (copied, later, wanted) in [
+            (None, Some(topic(7, 9)), "Ok"),
+            (Some(5), None, "Ok"),
+            (Some(4), None, "Unfinished"),
+            (None, None, "Unfinished"),
+            (None, Some(topic(8, 5)), "Unfinished"),
+            (None, Some(topic(7, 4)), "SourceWentBack"),
+        ] {
+            let pair = |source| Pair::new("a", source, copied.map(|end| topic(1, end)));
+            let first = [pair(topic(7, 5))];
+            let mut ends = FirstEnds::of(&first);
+            ends.update(&first).unwrap();
+            let updated = ends.update(later.map(pair).as_slice());
+            assert!(format!("{updated:?}").contains(wanted), "{wanted}: {updated:?}");
+        }
+    }
+}
