@@ -62,8 +62,9 @@ impl FromStr for Age {
     type Err = BadAge;
 
     fn from_str(given: &str) -> Result<Age, BadAge> {
-        // jiff also reads signs, `ago` and ISO 8601. These are refused to keep the format simple.
-        if !given.starts_with(|c: char| c.is_ascii_digit()) || given.ends_with("ago") {
+        // jiff also reads signs, `ago` and ISO 8601. These are refused to keep the format simple. It takes a
+        // comma for a decimal point, so `1,000h` would be one hour.
+        if !given.starts_with(|c: char| c.is_ascii_digit()) || given.ends_with("ago") || given.contains(',') {
             return Err(BadAge);
         }
         let span: Span = given.parse().map_err(|_| BadAge)?;
@@ -124,7 +125,7 @@ mod tests {
             assert_eq!(Age(ms).to_string(), back);
             assert_eq!(back.parse(), Ok(Age(ms)));
         }
-        for given in ["", "7", "-7d", "7d ago", "d", "P7D", "one day"] {
+        for given in ["", "7", "-7d", "7d ago", "d", "P7D", "one day", "1,000h"] {
             assert_eq!(given.parse::<Age>(), Err(BadAge), "{given}");
         }
     }
