@@ -254,7 +254,7 @@ fn sent(stored: &seedlog_log::StoredBatch, partition: u32, from: u64) -> StoredB
     }
 }
 
-#[cfg(all(test, not(madsim)))]
+#[cfg(all(test, feature = "http"))]
 mod tests {
     use super::*;
     use seedlog_runtime::memory::accounts;

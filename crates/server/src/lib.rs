@@ -45,7 +45,7 @@ mod servers;
 mod service;
 mod similar;
 mod stopping;
-#[cfg(all(test, not(madsim)))]
+#[cfg(all(test, feature = "http"))]
 mod testing;
 mod topics;
 mod traffic;
