@@ -152,6 +152,25 @@ fn doctor_finds_missed_records_and_frequent_rebalances() {
 }
 
 #[test]
+fn doctor_finds_a_trimmed_partition_in_which_a_group_has_no_offset() {
+    let (_node, user) = start(&[]);
+    let found = || text(&user.command("doctor").output().unwrap().stdout);
+    user.must("consume -t t -g members");
+    user.must("group seek single -t t -p 0 --to end");
+    user.must("topic trim t 1 -p 1 --yes");
+    assert!(!found().contains("GROUP_"), "the single reader does not want partition 1: {}", found());
+
+    user.must("topic set t --partitions 3 --yes");
+    user.must("produce -t t -p 2 -m x -m y -m z");
+    user.must("topic trim t 2 -p 2 --yes");
+    for group in ["members", "single"] {
+        assert!(found().contains(&format!("{group:?} has no offset in partition 2 of \"t\"")), "{}", found());
+        user.must(&format!("group seek {group} -t t -p 2 --to start"));
+    }
+    assert!(!found().contains("GROUP_"), "{}", found());
+}
+
+#[test]
 fn the_leader_deletes_an_idle_group_and_keeps_one_with_a_member() {
     let (_node, user) = start(&["--group-retention=1s"]);
     let _member = follow(&user, "consume -t t -g g -f");

@@ -40,8 +40,9 @@ pub struct Group {
     /// The largest size that the group has had. It keeps this space while it has members, so no other group can stop
     /// its rebalances.
     pub reserved_bytes: usize,
-    /// The topics with this id or a higher one are newer than the assignments.
-    topics_end: TopicId,
+    /// The topics and partitions with this id or a higher one are newer than the assignments. Before the first
+    /// generation, they are newer than the group.
+    pub topics_end: TopicId,
     /// The sum of the time counts at the last change.
     changed_ms: u64,
 }
@@ -230,7 +231,8 @@ impl Groups {
         let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
         let growth = added.saturating_sub(offsets.keys().filter_map(old).map(Committed::bytes).sum());
         if growth > 0 {
-            self.reserve(name, group.map_or(0, |group| group.generation.bytes()) + growth, now)?;
+            let (bytes, topics_end) = group.map_or((0, topics.next_id()), |it| (it.generation.bytes(), it.topics_end));
+            self.reserve(name, bytes + growth, now)?.topics_end = topics_end;
         }
         let Some(group) = self.by_name.get_mut(name) else { return Ok(()) };
         group.changed_ms = now.counted_ms;

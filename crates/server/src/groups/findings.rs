@@ -3,7 +3,8 @@
 use super::{by_topic, committed};
 use crate::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
-use seedlog_log::{Group, Groups, REBALANCES_KEPT, Topics};
+use seedlog_log::{Group, Groups, PartitionId, REBALANCES_KEPT, TopicId, Topics};
+use std::collections::BTreeSet;
 
 /// A group with [`REBALANCES_KEPT`] rebalances in this time is reported.
 const REBALANCES_MINUTES: u64 = 10;
@@ -14,13 +15,15 @@ const FINDINGS_MAX: usize = 10;
 pub fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
     let rebalancing = groups.iter().filter_map(|(name, group)| rebalancing(name, group, now_ms)).take(FINDINGS_MAX);
     let trimmed = groups.iter().filter_map(|(name, group)| trimmed(name, group, topics)).take(FINDINGS_MAX);
+    let with_trims = topics.partitions().filter(|it| it.first_offset > 0).map(|it| (it.topic, it.id)).collect();
+    let unread = groups.iter().filter_map(|(name, group)| unread(name, group, topics, &with_trims)).take(FINDINGS_MAX);
     let ahead = groups.iter().filter_map(|(name, group)| ahead(name, group, topics)).take(FINDINGS_MAX);
     // No group has the empty name, and a small group needs about this much.
     let full = groups.check_size("", 2000).err().map(|limit| {
         let advice = "delete unused groups: see `seedlog group list` and `seedlog group delete`, and group-retention";
         finding("GROUP_LIMIT", Certainty::Certain, format!("the cluster takes no new group: {limit}"), advice)
     });
-    rebalancing.chain(trimmed).chain(ahead).chain(full).collect()
+    rebalancing.chain(trimmed).chain(unread).chain(ahead).chain(full).collect()
 }
 
 fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
@@ -48,6 +51,30 @@ fn trimmed(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
     let advice = "give the group more members, or the topic a longer retention; only a backup has these records; \
                   `seedlog group delete` removes a group that is no longer used";
     Some(finding("GROUP_MISSED_RECORDS", Certainty::Certain, what, advice))
+}
+
+/// A trimmed partition in which the group has no offset, although it has one in the same topic.
+fn unread(
+    name: &str,
+    group: &Group,
+    topics: &Topics,
+    with_trims: &BTreeSet<(TopicId, PartitionId)>,
+) -> Option<Finding> {
+    // A running member may commit nothing for a quiet partition, and a reader without membership may want only some
+    // partitions. So only added partitions count for them.
+    let has_stopped = group.generation.number > 0 && group.generation.members.is_empty();
+    let from = if has_stopped { 0 } else { group.topics_end };
+    let read: BTreeSet<_> = group.offsets.keys().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
+    let trimmed = read.into_iter().flat_map(|topic| with_trims.range((topic, from)..=(topic, PartitionId::MAX)));
+    let id = trimmed.map(|(_, id)| *id).find(|id| !group.offsets.contains_key(id))?;
+    let topic = by_topic(topics, [id], |_| true, |state| committed(None, state)).pop()?;
+    let what = format!(
+        "the group {name:?} has no offset in partition {} of {:?}, and may have missed its trimmed offsets 0..{}",
+        topic.partitions[0].partition, topic.name, topic.partitions[0].first_offset
+    );
+    let advice = "only a backup has these records; if the group does not need them, give it an offset in this \
+                  partition with `seedlog group seek`";
+    Some(finding("GROUP_MISSED_RECORDS", Certainty::Possible, what, advice))
 }
 
 /// Kafka's clients may commit any offset.
