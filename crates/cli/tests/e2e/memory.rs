@@ -8,7 +8,7 @@ use crate::preloaded::compile;
 use crate::process::Process;
 use crate::tls::raw::{PREFACE, frame};
 use futures_util::future::join_all;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use seedlog_api::v1::{ConsumeRequest, ProduceRequest, ProduceResponse, Record, log_client::LogClient};
 use seedlog_api::v1::{SetTopicRequest, admin_client::AdminClient};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -92,17 +92,32 @@ async fn a_request_that_never_ends_loses_its_memory_to_one_that_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_with_one_message_does_not_hold_it_until_the_end_of_the_request() {
+async fn a_grpc_call_with_a_whole_message_and_no_end_loses_its_memory_too() {
     let small = Small::start();
-    let mut client = tonic::client::Grpc::new(seedlog_runtime::rpc::channel(&small.node.rpc).unwrap());
+    let _held = tokio::spawn(produce(small.node.rpc.clone(), stream::iter([8_000_000]).chain(stream::pending())));
+    small.holds_after(16e6, "request_memory_bytes");
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
+    small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_for_one_message_that_has_two_appends_nothing() {
+    let small = Small::start();
     for (offset, bytes) in [(0, 1), (1, 1_000_000)] {
-        let record = Some(Record { value: vec![b'x'; bytes].into(), ..Record::default() });
-        let endless = stream::iter([ProduceRequest { record, ..ProduceRequest::default() }]).chain(stream::pending());
-        client.ready().await.unwrap();
-        let (path, codec) = ("/log.v1.Log/Produce".parse().unwrap(), tonic_prost::ProstCodec::default());
-        let call = client.client_streaming::<_, _, ProduceResponse, _>(tonic::Request::new(endless), path, codec);
-        assert_eq!(seedlog_runtime::clock::timeout(SOON, call).await.unwrap().unwrap().get_ref().offset, offset);
+        let refused = produce(small.node.rpc.clone(), stream::iter([bytes, 1])).await.unwrap_err();
+        assert!(refused.message().contains("a second message"), "{refused}");
+        assert_eq!(produce(small.node.rpc.clone(), stream::iter([bytes])).await.unwrap().offset, offset);
     }
+}
+
+/// One call of `Produce`, with a message for each length of a value.
+async fn produce(addr: String, lengths: impl Stream<Item = usize> + Send + 'static) -> tonic::Result<ProduceResponse> {
+    let mut client = tonic::client::Grpc::new(seedlog_runtime::rpc::channel(&addr).unwrap());
+    let records = lengths.map(|bytes| Some(Record { value: vec![b'x'; bytes].into(), ..Record::default() }));
+    let requests = records.map(|record| ProduceRequest { record, ..ProduceRequest::default() });
+    client.ready().await.unwrap();
+    let (path, codec) = ("/log.v1.Log/Produce".parse().unwrap(), tonic_prost::ProstCodec::default());
+    Ok(client.client_streaming(tonic::Request::new(requests), path, codec).await?.into_inner())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

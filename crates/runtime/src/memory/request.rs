@@ -37,9 +37,11 @@ struct Messages {
     /// tonic keeps a buffer as large as the largest message.
     buffer: Charge,
     refuse: fn(NoMemory) -> Status,
-    /// The body ends with its first message. Otherwise tonic would hold the decoded message, which nothing counts,
-    /// for as long as the client withholds the end.
+    /// The call has one message. tonic would ignore further ones, so they are an error.
     is_single: bool,
+    /// The last byte of the only message waits for the end of the body. Otherwise tonic would hold the decoded message,
+    /// which nothing counts, for as long as the client withholds the end.
+    last_byte: Option<u8>,
 }
 
 impl Request {
@@ -57,8 +59,8 @@ impl Request {
         is_single: bool,
     ) -> Request {
         let (framing, first, buffer) = (Framing::default(), Arc::downgrade(first), account.charge(0));
-        let (rest, waiting, reservation) = (Bytes::new(), None, None);
-        self.grpc = Some(Messages { framing, rest, waiting, reservation, first, buffer, refuse, is_single });
+        let (rest, waiting, reservation, last_byte) = (Bytes::new(), None, None, None);
+        self.grpc = Some(Messages { framing, rest, waiting, reservation, first, buffer, refuse, is_single, last_byte });
         self
     }
 }
@@ -75,7 +77,7 @@ impl Body for Request {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Request { body, transport, is_behind, grpc } = self.get_mut();
-        if grpc.as_ref().is_some_and(|messages| messages.is_single && messages.framing.has_passed_one) {
+        if grpc.as_ref().is_some_and(|it| it.is_single && it.framing.has_passed_one && it.last_byte.is_none()) {
             return Poll::Ready(None);
         }
         loop {
@@ -90,6 +92,9 @@ impl Body for Request {
             *is_behind = data.is_some();
             match (&mut *grpc, data) {
                 (Some(messages), Some(data)) => messages.rest = data.clone(),
+                (Some(messages), None) if matches!(frame, Poll::Ready(None | Some(Ok(_)))) => {
+                    return messages.end().map_or(frame, |last| Poll::Ready(Some(Ok(Frame::data(last)))));
+                }
                 _ => return frame,
             }
         }
@@ -107,7 +112,13 @@ impl Body for Request {
 impl Messages {
     /// The next bytes for the decoder. `None` if more must arrive first.
     fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
-        if !self.framing.is_in_large() {
+        if self.last_byte.is_some() {
+            if !self.rest.is_empty() {
+                return Poll::Ready(Err(Status::invalid_argument(
+                    "the call has a second message, and allows only one",
+                )));
+            }
+        } else if !self.framing.is_in_large() {
             self.reservation = None;
         } else if self.reservation.is_none() {
             let reservation = Arc::new(ready!(self.poll_reserve(context))?);
@@ -121,14 +132,28 @@ impl Messages {
             self.rest = Bytes::new();
             return Poll::Ready(Ok(None));
         }
-        let part = self.rest.split_to(self.framing.advance(&self.rest));
+        let mut part = self.rest.split_to(self.framing.advance(&self.rest));
+        if self.is_single && self.framing.has_passed_one {
+            self.last_byte = Some(part.split_off(part.len() - 1)[0]);
+        }
         let mut buffered = 2 * part.len();
         if let Some(reservation) = self.reservation.as_ref().filter(|_| !self.framing.is_in_large()) {
-            reservation.arrived();
+            if !self.is_single {
+                reservation.arrived();
+            }
             buffered = self.framing.length();
         }
         self.buffer.set(self.buffer.bytes().max(buffered));
         Poll::Ready(Ok(Some(part)))
+    }
+
+    /// Notes the end of the body, and returns the byte that has waited for it.
+    fn end(&mut self) -> Option<Bytes> {
+        let last = self.last_byte.take()?;
+        if let Some(reservation) = &self.reservation {
+            reservation.arrived();
+        }
+        Some(Bytes::from(vec![last]))
     }
 
     fn poll_reserve(&mut self, context: &mut Context<'_>) -> Poll<Result<Reservation, Status>> {

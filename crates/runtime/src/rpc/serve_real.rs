@@ -95,8 +95,8 @@ impl Services {
         Services { no_memory: Some(refuse), ..self }
     }
 
-    /// `has_one_request` tells by its path whether a method takes one message. Such a call begins when this message has
-    /// arrived, even if the client withholds the end of its request.
+    /// `has_one_request` tells by its path whether a method takes one message. The server decodes this message only at the
+    /// end of the request, and refuses a call with a second message.
     #[must_use]
     pub fn with_single_requests(self, has_one_request: fn(&str) -> bool) -> Services {
         Services { has_one_request: Some(has_one_request), ..self }
