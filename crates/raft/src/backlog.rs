@@ -85,7 +85,7 @@ mod tests {
         let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
         let fitting_after = |queued_mib: usize, took_ms| {
             backlog.adapt(queued_mib * MIB, Duration::from_millis(took_ms));
-            Vec::from_iter(std::iter::from_fn(|| tokio::task::unconstrained(backlog.enter(MIB)).now_or_never())).len()
+            Vec::from_iter(std::iter::from_fn(|| backlog.enter(MIB).now_or_never())).len()
         };
         assert_eq!(fitting_after(1, 1000), 32);
         assert_eq!(fitting_after(32, 24_000), 4);
