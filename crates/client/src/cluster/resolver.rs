@@ -88,6 +88,8 @@ impl Known {
             return Ok(());
         }
         self.foreign.insert(address.to_owned(), reported.cluster_id.clone());
+        // Only a new connection asks the name service again.
+        self.clients.remove(address);
         Err(self.no_server())
     }
 

@@ -176,11 +176,11 @@ async fn exchange(
     unanswered: &Unanswered,
     in_flight: &InFlight,
 ) -> Status {
-    let mut client = match peers.client(leader.node_id, &leader.rpc_addr) {
-        Ok(client) => client,
+    let peer = match peers.connection(leader.node_id, &leader.rpc_addr) {
+        Ok(peer) => peer,
         Err(status) => return status,
     };
-    let mut answers = match client.forward(requests).await {
+    let mut answers = match peer.client().forward(requests).await.inspect_err(|_| peer.note_failure()) {
         Ok(answers) => answers.into_inner(),
         Err(status) => return status,
     };

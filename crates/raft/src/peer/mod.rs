@@ -1,6 +1,7 @@
 //! Calls between nodes, over `raft.v1`.
 //!
 //! - `peers.rs`: [`Peers`] calls other nodes. `addresses.rs` knows where they are. `network.rs` has openraft's calls.
+//! - `connection.rs`: decides when a new connection replaces an old one.
 //! - `service.rs`: answers the calls of other nodes.
 //! - `append_requests.rs`: ends an append stream that cannot continue.
 //! - `append.rs`: a follower's side of replication. `append_window.rs` limits the memory for it.
@@ -20,6 +21,7 @@ mod append_window;
 pub mod behind;
 pub mod budget;
 mod clocks;
+mod connection;
 pub mod contact;
 mod entries;
 mod forward;

@@ -2,8 +2,9 @@
 
 use super::ack_timeout::InFlight;
 use super::append_requests::AppendRequests;
+use super::connection::{Client, Connection};
 use super::contact::LeaderHints;
-use super::peers::{Client, Peers};
+use super::peers::Peers;
 use super::session::cancellable;
 use crate::journal::Action;
 use crate::storage::shared::SharedLog;
@@ -46,7 +47,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     async fn new_client(&mut self, target: u64, peer: &Peer) -> Link {
         let Network { peers, log } = self;
-        Link { peers: peers.clone(), log: log.clone(), target, known: peer.rpc_addr.clone(), dialled: None }
+        Link { peers: peers.clone(), log: log.clone(), target, known: peer.rpc_addr.clone(), connection: None }
     }
 }
 
@@ -56,20 +57,23 @@ pub struct Link {
     log: Arc<SharedLog>,
     target: u64,
     known: String,
-    dialled: Option<(String, Client)>,
+    connection: Option<Connection>,
 }
 
 impl Link {
     fn client(&mut self) -> Result<Client, Failure> {
         let address = self.peers.addresses.of(self.target, &self.known);
-        if let Some((dialled, client)) = &self.dialled
-            && *dialled == address
-        {
-            return Ok(client.clone());
+        if let Some(connection) = self.connection.as_ref().filter(|it| it.is_fit_for(&address)) {
+            return Ok(connection.client());
         }
-        let client = self.peers.dial(&address).map_err(|status| self.unreachable(&status))?;
-        self.dialled = Some((address, client.clone()));
-        Ok(client)
+        let connection = Connection::new(&self.peers.dialer, address).map_err(|status| self.unreachable(&status))?;
+        Ok(self.connection.insert(connection).client())
+    }
+
+    /// A call has ended with `status` before its first answer.
+    fn failed(&self, status: &Status) -> Failure {
+        self.connection.iter().for_each(Connection::note_failure);
+        self.unreachable(status)
     }
 
     fn route(&self) -> Option<v1::Route> {
@@ -98,7 +102,7 @@ impl Link {
     ) -> Result<M, Failure> {
         match clock::timeout(longest, call).await {
             Err(_) => Err(self.late(action, longest)),
-            Ok(Err(status)) => Err(self.unreachable(&status)),
+            Ok(Err(status)) => Err(self.failed(&status)),
             Ok(Ok(answer)) => {
                 self.peers.contact().note_answer(self.target);
                 as_encoded(answer.into_inner()).map_err(|status| self.unreachable(&status))
@@ -193,7 +197,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 answers = client.append(requests) => answers,
                 () = in_flight.overdue(patience) => return Err(self.late(RPCTypes::AppendEntries, patience)),
             };
-            let answers = answers.map_err(|status| self.unreachable(&status))?.into_inner();
+            let answers = answers.map_err(|status| self.failed(&status))?.into_inner();
             let link: &'s Link = self;
             let open = Some((answers, in_flight, session));
             let answers = stream::unfold(open, move |open| async move {

@@ -2,6 +2,7 @@
 
 use super::acknowledged::Acknowledged;
 use super::clocks::PeerClocks;
+use super::connection::Connection;
 use super::contact::Contact;
 use super::entries::EntryQuery;
 use super::unanswered::Unanswered;
@@ -10,18 +11,14 @@ use crate::peer::addresses::Addresses;
 use crate::types::LogId;
 use crate::wire;
 use seedlog_api::raft_v1 as v1;
-use seedlog_api::raft_v1::raft_client::RaftClient;
 use seedlog_groups as groups;
 use seedlog_log::Identity;
-use seedlog_runtime::clock;
-use seedlog_runtime::rpc::{Dialer, MESSAGE_BYTES_MAX, node_wire as as_encoded};
+use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// A node takes 1,024 calls on a connection.
@@ -33,22 +30,18 @@ const GROUP_CALL_BYTES_MAX: usize = 4 << 20;
 /// The leader limits the number of smaller ones.
 const LARGE_GROUP_CALL_BYTES: usize = 2 << 10;
 
-/// A client with its address. The number of references tells how many calls use it.
-type SharedClient = Arc<(String, Client)>;
-pub(super) type Client = RaftClient<Channel>;
-
 /// Calls other nodes: for openraft, and for this node's own questions.
 #[derive(Clone)]
 pub struct Peers {
     pub(super) me: Identity,
-    dialer: Dialer,
+    pub(super) dialer: Dialer,
     pub(super) addresses: Addresses,
     /// How long an answer may take.
     pub(super) patience: Duration,
-    /// Clients for single calls, by node, with the address of each.
-    clients: Arc<Mutex<BTreeMap<u64, (String, Client)>>>,
-    /// Clients for the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
-    group_clients: Arc<Mutex<Vec<SharedClient>>>,
+    /// For single calls, by node.
+    connections: Arc<Mutex<BTreeMap<u64, Arc<Connection>>>>,
+    /// For the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
+    group_connections: Arc<Mutex<Vec<Arc<Connection>>>>,
     group_call_bytes: Arc<Semaphore>,
     pub(super) unanswered: Unanswered,
     pub(super) acknowledged: Acknowledged,
@@ -65,8 +58,8 @@ impl Peers {
             dialer,
             addresses,
             patience,
-            clients: Arc::default(),
-            group_clients: Arc::default(),
+            connections: Arc::default(),
+            group_connections: Arc::default(),
             group_call_bytes: Arc::new(Semaphore::new(GROUP_CALL_BYTES_MAX)),
             unanswered: Unanswered::default(),
             acknowledged: Acknowledged::default(),
@@ -96,17 +89,13 @@ impl Peers {
 
     /// # Errors
     /// If the address is invalid.
-    pub fn client(&self, node_id: u64, known: &str) -> Result<Client, Status> {
+    pub(super) fn connection(&self, node_id: u64, known: &str) -> Result<Arc<Connection>, Status> {
         let address = self.addresses.of(node_id, known);
-        let mut clients = self.clients.lock().expect("no holder panics");
-        if let Some((dialled, client)) = clients.get(&node_id)
-            && *dialled == address
-        {
-            return Ok(client.clone());
+        let mut all = self.connections.lock().expect("no holder panics");
+        if !all.get(&node_id).is_some_and(|connection| connection.is_fit_for(&address)) {
+            all.insert(node_id, Connection::new(&self.dialer, address)?.into());
         }
-        let client = self.dial(&address)?;
-        clients.insert(node_id, (address, client.clone()));
-        Ok(client)
+        Ok(all[&node_id].clone())
     }
 
     /// Asks the leader for the last entry that must be applied before a read. The leader asks a majority first.
@@ -114,10 +103,10 @@ impl Peers {
     /// # Errors
     /// If the node does not lead, or does not answer in time.
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
-        let mut client = self.client(leader.node_id, &leader.rpc_addr)?;
+        let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
         self.unanswered.begin(leader.node_id)?;
-        let answer = as_encoded(with_timeout(self.patience, client.read_index(request)).await?.into_inner())?;
+        let answer = as_encoded(peer.answer(self.patience, peer.client().read_index(request)).await?)?;
         self.unanswered.note_answer(leader.node_id);
         answer.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
     }
@@ -134,25 +123,25 @@ impl Peers {
                     "the open requests of groups take the limit of {GROUP_CALL_BYTES_MAX} bytes"
                 ))
             })?;
-        let shared = self.group_client(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
+        let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
         self.unanswered.begin(leader.node_id)?;
-        let answer = as_encoded(with_timeout(longest, shared.1.clone().coordinate(request)).await?.into_inner())?;
+        let answer = as_encoded(peer.answer(longest, peer.client().coordinate(request)).await?)?;
         self.unanswered.note_answer(leader.node_id);
         groups::Response::decode(&answer.response).ok_or_else(|| Status::internal("the answer does not decode"))
     }
 
-    /// Each call holds a reference to its client.
-    fn group_client(&self, address: String) -> Result<Arc<(String, Client)>, Status> {
-        let mut clients = self.group_clients.lock().expect("no holder panics");
-        clients.retain(|client| client.0 == address);
-        if let Some(client) = clients.iter().find(|client| Arc::strong_count(client) <= GROUP_CALLS_PER_CONNECTION) {
-            return Ok(client.clone());
+    /// Each call holds a reference to its connection.
+    fn group_connection(&self, address: String) -> Result<Arc<Connection>, Status> {
+        let mut all = self.group_connections.lock().expect("no holder panics");
+        all.retain(|connection| connection.is_fit_for(&address));
+        if let Some(connection) = all.iter().find(|it| Arc::strong_count(it) <= GROUP_CALLS_PER_CONNECTION) {
+            return Ok(connection.clone());
         }
-        let client = Arc::new((address.clone(), self.dial(&address)?));
-        clients.push(client.clone());
-        Ok(client)
+        let connection = Arc::new(Connection::new(&self.dialer, address)?);
+        all.push(connection.clone());
+        Ok(connection)
     }
 
     /// Asks another node how many bytes of records still fit on its disk.
@@ -160,22 +149,16 @@ impl Peers {
     /// # Errors
     /// If the node does not answer in time.
     pub async fn free_record_bytes(&self, node_id: u64, known: &str) -> Result<u64, Status> {
-        let mut client = self.client(node_id, known)?;
+        let peer = self.connection(node_id, known)?;
         let request = v1::RoomRequest { route: self.route(node_id) };
-        Ok(as_encoded(with_timeout(self.patience, client.room(request)).await?.into_inner())?.bytes)
+        Ok(as_encoded(peer.answer(self.patience, peer.client().room(request)).await?)?.bytes)
     }
 
     /// # Errors
     /// If the node does not answer in time, on the connection that carries the writes and reads of clients.
     pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
-        let mut client = self.client(node_id, known)?;
-        match with_timeout(self.patience, client.ping(v1::PingRequest { route: self.route(node_id) })).await {
-            // A connection keeps its certificate. The next one may show a corrected file.
-            Err(status) if status.code() == Code::PermissionDenied => {
-                self.clients.lock().expect("no holder panics").remove(&node_id);
-                self.group_clients.lock().expect("no holder panics").clear();
-                Err(status)
-            }
+        let peer = self.connection(node_id, known)?;
+        match peer.answer(self.patience, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await {
             // A node of an older version has answered, too.
             Err(status) if status.code() != Code::Unimplemented => Err(status),
             _ => Ok(()),
@@ -187,9 +170,9 @@ impl Peers {
     /// # Errors
     /// If the node does not answer in time.
     pub async fn entries(&self, node_id: u64, known: &str, query: &EntryQuery) -> Result<v1::EntriesResponse, Status> {
-        let mut client = self.client(node_id, known)?;
+        let peer = self.connection(node_id, known)?;
         let request = query.request(self.route(node_id));
-        as_encoded(with_timeout(self.patience, client.entries(request)).await?.into_inner())
+        as_encoded(peer.answer(self.patience, peer.client().entries(request)).await?)
     }
 
     /// Tells a leader that this node has lost acknowledged entries, or has them again. Returns the term in which the
@@ -198,9 +181,9 @@ impl Peers {
     /// # Errors
     /// If the node does not answer in time.
     pub async fn lost(&self, node_id: u64, known: &str, lost: bool) -> Result<u64, Status> {
-        let mut client = self.client(node_id, known)?;
+        let peer = self.connection(node_id, known)?;
         let request = v1::LostRequest { route: self.route(node_id), lost };
-        Ok(as_encoded(with_timeout(self.patience, client.lost(request)).await?.into_inner())?.term)
+        Ok(as_encoded(peer.answer(self.patience, peer.client().lost(request)).await?)?.term)
     }
 
     /// Asks a voter for the end of its log, as a candidate does before an election. The question changes nothing there.
@@ -208,10 +191,10 @@ impl Peers {
     /// # Errors
     /// If the voter does not answer in time, or cannot vote: it has lost the end of its log, or its disk is stalled.
     pub async fn pre_vote(&self, node_id: u64, known: &str, term: u64) -> Result<v1::PreVoteResponse, Status> {
-        let mut client = self.client(node_id, known)?;
+        let peer = self.connection(node_id, known)?;
         let candidate = Some(v1::Ballot { term, node_id: self.me.node_id, committed: false });
         let request = v1::PreVoteRequest { route: self.route(node_id), candidate, last: None };
-        let answer = with_timeout(self.patience, client.pre_vote(request)).await?.into_inner();
+        let answer = peer.answer(self.patience, peer.client().pre_vote(request)).await?;
         self.contact.note_answer(node_id);
         as_encoded(answer)
     }
@@ -230,22 +213,11 @@ impl Peers {
             return Err(ChangeError::NotLeader { leader: None });
         }
         let unknown = |status: Status| ChangeError::Unknown { reason: status.to_string() };
-        let mut client = self.client(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
+        let peer = self.connection(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
-        let answer = with_timeout(CHANGE_MAX, client.change(request)).await.map_err(unknown)?;
-        answer.into_inner().failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
+        let answer = peer.answer(CHANGE_MAX, peer.client().change(request)).await.map_err(unknown)?;
+        answer.failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
     }
-
-    pub(super) fn dial(&self, address: &str) -> Result<Client, Status> {
-        let channel = self.dialer.channel(address).map_err(|bad| Status::unavailable(bad.to_string()))?;
-        let client = RaftClient::new(channel);
-        Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX))
-    }
-}
-
-async fn with_timeout<T>(longest: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let late = |_| Err(Status::deadline_exceeded(format!("no answer within {longest:?}")));
-    clock::timeout(longest, call).await.unwrap_or_else(late)
 }
 
 /// The text of a failed call, for people. A node of an older version does not know some calls, and gives no text.
