@@ -15,6 +15,9 @@ pub struct Config {
     /// the last entry that is known to be committed. Older segments are checked when they are read. A scan takes more
     /// than a second of processor time per GiB, even if the files are in the page cache (docs/benchmarks.md).
     pub start_check_bytes_max: u64,
+    /// The node's memory. A start and a repair hold up to two whole stores, so a start refuses a store that takes more
+    /// than two fifths of it.
+    pub memory_bytes: u64,
     /// The maximum number of closed segments that stay open. Each one takes a file descriptor and a memory map.
     pub open_segments_max: usize,
     /// Whether to create the log if the directory has none. False if there was a log before: it is lost then, and a new
@@ -35,6 +38,7 @@ impl Default for Config {
             index_rows_max: 1 << 16,
             prewrite_bytes: 256 << 10,
             start_check_bytes_max: 128 << 20,
+            memory_bytes: u64::MAX,
             open_segments_max: 64,
             create: true,
             salt: 0,

@@ -64,6 +64,13 @@ pub enum OpenError {
         path.display()
     )]
     Foreign { path: PathBuf, found: Identity, owner: Identity },
+    /// The store was written with more memory and larger segments.
+    #[error(
+        "{} has {bytes} bytes, and the limit is two fifths of the node's memory ({max} bytes); nothing was changed; \
+         give the node more memory until trims or retention have removed its large segments",
+        path.display()
+    )]
+    TooLarge { path: PathBuf, bytes: u64, max: u64 },
     #[error("file {} is damaged: {what}; {}", path.display(), remedy(path))]
     DamagedFile { path: PathBuf, what: &'static str },
     /// Copies for a repair differ from the entries that the store contained. The store was not changed.

@@ -50,6 +50,7 @@ pub struct Recovered {
 /// - [`OpenError::Damaged`] and [`OpenError::DamagedFile`]: synced bytes have changed. Nothing on the disk was changed.
 /// - [`OpenError::Lost`]: there is no log, and [`Config::create`] is not set.
 /// - [`OpenError::Foreign`]: a store belongs to another node.
+/// - [`OpenError::TooLarge`]: a store does not fit into [`Config::memory_bytes`].
 /// - [`OpenError::Io`]: a file cannot be read or written.
 pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, OpenError> {
     let io = |what| move |error| OpenError::Io { what, path: dir.to_owned(), error };
@@ -60,6 +61,11 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
     let files = LogFiles::read(&*disk, dir)?;
     for segment in &files.segments {
         config.owner.check_owner(&path(dir, segment.first_index(), "store"), segment.store.header.owner)?;
+    }
+    let max = config.memory_bytes / 5 * 2;
+    if let Some(largest) = files.segments.iter().max_by_key(|it| it.store.bytes).filter(|it| it.store.bytes > max) {
+        let path = path(dir, largest.first_index(), "store");
+        return Err(OpenError::TooLarge { path, bytes: largest.store.bytes, max });
     }
     if let Some(Start { installing: true, before: checkpoint }) = &files.start {
         // The next `open` removes the files of the old log.

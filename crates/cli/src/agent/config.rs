@@ -70,6 +70,7 @@ impl Settings {
         config.limits.record_bytes_max = bytes(&self.record_bytes_max);
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
+        config.log.memory_bytes = self.memory.value.0;
         config.log.open_segments_max = config.log.open_segments_max.min(self.budget()?.open_segments());
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;

@@ -219,3 +219,13 @@ fn a_node_waits_for_the_name_service_and_says_so() {
     signal("-TERM", &node.child.id().to_string());
     assert_eq!(node.child.wait().unwrap().code(), Some(0));
 }
+
+#[test]
+fn a_segment_that_is_too_large_for_the_memory_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = stopped(dir.path(), "data");
+    let store = files(&data).into_keys().find(|path| path.extension().is_some_and(|it| it == "store")).unwrap();
+    std::fs::File::options().write(true).open(&store).unwrap().set_len(100_000_000).unwrap();
+    let args = ["--memory=200MiB", "--bind-addr=127.0.0.1:0", "--rpc-port=0", "--http-addr=none"];
+    refused(&data, &args, &[".store has 100000000 bytes", "of the node's memory (83886080 bytes)"]);
+}

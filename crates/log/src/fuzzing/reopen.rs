@@ -32,6 +32,7 @@ pub fn tiny() -> Config {
         index_rows_max: 6,
         prewrite_bytes: 200,
         start_check_bytes_max: u64::MAX,
+        memory_bytes: u64::MAX,
         open_segments_max: 1,
         create: true,
         salt: SALT,

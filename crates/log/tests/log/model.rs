@@ -73,6 +73,7 @@ fn config() -> impl Strategy<Value = Config> {
             index_rows_max,
             prewrite_bytes,
             start_check_bytes_max,
+            memory_bytes: u64::MAX,
             open_segments_max: 2,
             create: true,
             salt: 3,
