@@ -153,6 +153,17 @@ impl Monitor {
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
     }
 
+    /// Returns when the disk is stalled, but after 10 s at the earliest. So a read that races this call still succeeds
+    /// on a disk of which only the writes hang.
+    pub async fn disk_stalled(&self) -> Unready {
+        loop {
+            clock::sleep(Duration::from_secs(10)).await;
+            if let Err(stalled) = self.disk_works() {
+                return stalled;
+            }
+        }
+    }
+
     /// Why clients cannot use this node. `None` if they can.
     pub fn why_not_ready(&self) -> Option<Unready> {
         // After a stop, openraft's metrics keep their last values.

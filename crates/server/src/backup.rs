@@ -11,7 +11,7 @@ use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The stream ends after the last entry, when the node stops, or when the client no longer listens.
+/// The stream ends after the last entry, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
 /// If the caller may not administrate the cluster.
@@ -50,8 +50,11 @@ async fn send(
     // If the client is gone, the caller notices it.
     while answers.send(Ok(answer)).await.is_ok() && next < end_index {
         // The caller has the first entry already, and compares it.
-        let part =
-            node.backup_part(next, end_index, next == from_index).await.map_err(|what| ApiError::Internal { what })?;
+        let reading = node.backup_part(next, end_index, next == from_index);
+        let part = seedlog_runtime::select! {
+            part = reading => part.map_err(|what| ApiError::Internal { what }),
+            why = service.monitor().disk_stalled() => Err(ApiError::NotReady { what: why.to_string() }),
+        }?;
         answer = BackupResponse::default();
         match part {
             BackupPart::Start(start) => {

@@ -11,7 +11,7 @@ use seedlog_runtime::in_turn;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The stream ends when the scrub is done, when the node stops, or when the client no longer listens.
+/// The stream ends when the scrub is done, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
 /// If the caller may not administrate the cluster.
@@ -36,6 +36,7 @@ pub fn scrub(
                 }
                 Err(reason) => Err(error::stopped(reason)),
             },
+            why = service.monitor().disk_stalled() => Err(ApiError::NotReady { what: why.to_string() }),
         };
         // The client may be gone.
         let _ = answers.send(done).await;

@@ -290,3 +290,26 @@ fn a_leader_whose_disk_fails_every_read_is_not_ready_and_hands_over() {
     cluster.choose(failing, false);
     within(SOON, || (readyz(failing).0 == 200 && read() == 200).then_some(()));
 }
+
+/// No read of the chosen process ends.
+const HANGING_READ: &str = r#"
+ssize_t pread64(int file, void *into, size_t bytes, off64_t at) {
+    while (is_chosen()) usleep(10000);
+    return syscall(SYS_pread64, file, into, bytes, at);
+}
+"#;
+
+#[test]
+fn a_backup_and_a_scrub_fail_if_the_disk_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let (library, data) = (compile(dir.path(), &[STALLED_DISK, HANGING_READ].concat()), dir.path().join("data"));
+    let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
+    let node = Node::agent(&["--bootstrap", "--data-dir", data.to_str().unwrap()], &environment);
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    std::fs::write(dir.path().join(node.pid().to_string()), "").unwrap();
+    let start = |args| Process::start("command", seedlog(args).args(["--addr", &node.rpc]).current_dir(dir.path()));
+    for mut command in [&["backup", "create", "backup"][..], &["node", "scrub"]].map(start) {
+        assert_eq!(within(SOON, || command.child.try_wait().unwrap()).code(), Some(1));
+        assert!(command.log.read().contains("the disk has not finished"), "{}", command.log.read());
+    }
+}
