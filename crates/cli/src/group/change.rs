@@ -78,7 +78,14 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
     let failed = |error| Failure::call(&addr, error);
     let names = match &args.topic {
         Some(name) => vec![name.clone()],
-        None => client.describe_group(&args.name).await.map_err(failed)?.topics.into_iter().map(|it| it.name).collect(),
+        None => {
+            let group = client.describe_group(&args.name).await.map_err(failed)?;
+            if show::partitions(&group).filter(|(_, it)| it.offset.is_some()).count() < group.offsets as usize {
+                let what = format!("the group {:?} has offsets of topics that you may not see", args.name);
+                return Err(Failure::usage(format!("nothing was changed: {what}; choose a topic with --topic")));
+            }
+            group.topics.into_iter().map(|it| it.name).collect()
+        }
     };
     if names.is_empty() || (names.len() > 1 && (args.partition.is_some() || matches!(args.to, StartAt::Offset(_)))) {
         let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };

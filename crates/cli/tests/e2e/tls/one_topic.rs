@@ -67,6 +67,21 @@ fn a_member_fails_if_the_leader_of_its_group_cannot_see_its_topic() {
     assert!(text(&unassigned.stderr).contains("gives the topic \"default\" to no member"), "{unassigned:?}");
 }
 
+#[test]
+fn a_seek_of_a_whole_group_fails_if_the_caller_cannot_see_one_of_its_topics() {
+    let Secured { node, certs, .. } = &start();
+    let run = |caller, line: &str| {
+        let mut command = seedlog(&line.split(' ').collect::<Vec<_>>());
+        command.args(certs.trust()).args(certs.show(caller)).args(["--addr", &node.rpc]).output().unwrap()
+    };
+    for line in ["produce -t orders -m paid", "group seek shop -t orders --to end", "group seek shop --to start"] {
+        assert!(run("shop", line).status.success(), "{line}");
+    }
+    assert!(run("root-client", "group seek shop -t default --to end").status.success());
+    let refused = run("shop", "group seek shop --to end");
+    assert!(text(&refused.stderr).contains("topics that you may not see") && !refused.status.success(), "{refused:?}");
+}
+
 #[tokio::test]
 async fn a_kafka_request_for_many_foreign_topics_is_one_line_of_the_audit_log() {
     let Secured { node, certs, .. } = &start();
