@@ -4,7 +4,7 @@
 //! if no other cluster is in reach. This must also hold for a node that lost its disk and is started as before.
 
 use crate::config::Config;
-use crate::names::namesakes;
+use crate::names::{clusters, namesakes};
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
@@ -29,11 +29,11 @@ pub fn listens_until(config: &Config, seen: &Members) -> Instant {
 }
 
 pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
-    if let Some(other) = namesakes(seen).next() {
+    let clusters = clusters(seen);
+    if let Some(other) = namesakes(seen).next().filter(|_| clusters.len() <= 1) {
         return Formation::Wait(format!("the end of the node at {}, which has the same name", other.gossip_addr));
     }
     let others = || seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
-    let clusters: BTreeSet<u128> = others().map(|member| member.cluster_id).filter(|id| *id != 0).collect();
     match *Vec::from_iter(&clusters) {
         [] => {}
         [cluster_id] => return Formation::Join(*cluster_id),
@@ -278,5 +278,13 @@ mod tests {
             members.others.get_mut(&3).unwrap().state = State::Dead { since: members.started };
             assert_eq!(decide(&config, &members, members.started), alone);
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_between_two_clusters_names_them_and_not_its_namesake() {
+        let (config, mut members) = seen(&[(2, 7), (3, 8)], &[]);
+        members.others.get_mut(&3).unwrap().member.name = "node-1".into();
+        let decided = decide(&config, &members, clock::now());
+        assert!(matches!(&decided, Formation::Wait(what) if what.contains("found several")), "{decided:?}");
     }
 }

@@ -7,6 +7,7 @@ use crate::error::StartError;
 use seedlog_gossip::{Member, Members};
 use seedlog_raft::Status;
 use seedlog_runtime::{clock, watch};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,12 @@ const CONFLICT_SECONDS: u32 = 15;
 pub fn namesakes(seen: &Members) -> impl Iterator<Item = &Member> {
     let alive = seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
     alive.filter(|other| other.name == seen.me.name && other.gossip_addr != seen.me.gossip_addr)
+}
+
+/// The ids of the clusters to which the other live nodes belong.
+pub fn clusters(seen: &Members) -> BTreeSet<u128> {
+    let alive = seen.others.values().filter(|known| known.is_alive());
+    alive.map(|known| known.member.cluster_id).filter(|id| *id != 0).collect()
 }
 
 /// Returns an error if this node must leave its name to another one, and `Ok` once this node is a member.
@@ -30,7 +37,9 @@ pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError
         if !members.me.joining {
             return Ok(());
         }
-        match namesakes(&members).find(|other| rank(other) < rank(&members.me)) {
+        // The namesake may belong to another cluster, and the operator must not stop it.
+        let is_ambiguous = members.me.cluster_id == 0 && clusters(&members).len() > 1;
+        match namesakes(&members).find(|other| !is_ambiguous && rank(other) < rank(&members.me)) {
             Some(other) if seconds == CONFLICT_SECONDS => {
                 return Err(StartError::NameTaken { name: other.name.clone(), gossip_addr: other.gossip_addr });
             }

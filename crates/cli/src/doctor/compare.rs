@@ -97,7 +97,8 @@ fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
         Certainty::Likely,
         format!("the node belongs to the cluster {}, and gossips with the nodes of {own}", listed.cluster_id),
         "find out which cluster has the records that you need: the node that you asked may be the wrong one. Then correct \
-         data-dir or start-join-addrs on the nodes of the other cluster; only an empty data directory can join",
+         data-dir or start-join-addrs on the nodes of the other cluster; only an empty data directory can join. If both \
+         clusters are wanted, give each its own gossip key: nothing else parts their gossip again",
     );
     is_foreign.then(|| Located { node: Some(member.shown()), finding })
 }
