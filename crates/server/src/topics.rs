@@ -1,5 +1,6 @@
 //! The calls of `log.v1.AdminService` that list, describe and change topics.
 
+use crate::open::Target;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -98,8 +99,18 @@ impl Service {
                 return Err(ApiError::OffsetOutOfRange { asked, first, next });
             }
         }
-        let trimmed = target.partition.trim(request.first_offset).await;
-        Ok(TrimResponse { first_offset: trimmed.map_err(|error| self.trim_error(error, &request.topic))? })
+        Ok(TrimResponse { first_offset: self.trim_partition(&request.topic, &target, asked).await? })
+    }
+
+    /// Returns the new first offset. The line in the node's log has what an operator needs to restore the records.
+    pub(crate) async fn trim_partition(&self, topic: &str, target: &Target, offset: u64) -> Result<u64, ApiError> {
+        let (before, next_offset) = target.partition.range();
+        let first_offset = target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))?;
+        if offset > before {
+            let partition = target.number;
+            tracing::info!(topic, partition, first_offset, next_offset, "a client has trimmed a partition");
+        }
+        Ok(first_offset)
     }
 
     /// # Errors

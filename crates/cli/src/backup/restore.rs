@@ -8,6 +8,7 @@ use clap::Args;
 use seedlog_agent::NewCluster;
 use seedlog_backup::{Restored, Until, plan};
 use seedlog_client::DEFAULT_TOPIC;
+use seedlog_log::{DataDir, OpenError};
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::{blocking, clock};
 use serde_json::json;
@@ -141,10 +142,10 @@ fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
     };
     // A new ext4 volume has this directory.
     if files.iter().any(|name| name != "lost+found") {
-        return Err(Failure::new(format!(
-            "{} is not empty: choose another directory, or delete this one if an earlier restore into it was interrupted",
-            dir.display()
-        )));
+        return Err(match DataDir::read_identity(&**disk, dir) {
+            Err(unfinished @ OpenError::Unfinished { .. }) => Failure::new(unfinished),
+            _ => Failure::new(format!("{} is not empty: choose another directory", dir.display())),
+        });
     }
     NewCluster::begin(disk, dir).map_err(Failure::new)
 }

@@ -60,7 +60,9 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
         )));
     }
     let is_named = !host.is_empty() || cn.is_some();
-    let (host, cn, spiffe_id, valid_for) = match Issued::read(&dir, &name, is_named)? {
+    let issued = Issued::read(&dir, &name, is_named)?;
+    let old_hosts = issued.as_ref().map(|old| old.subject.hosts.clone()).unwrap_or_default();
+    let (host, cn, spiffe_id, valid_for) = match issued {
         None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
         Some(Issued { subject: old, .. }) if force && old.hosts.is_empty() && !host.is_empty() => {
             return Err(Failure::usage(format!(
@@ -81,5 +83,9 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     let subject = Subject { name: cn, hosts: host, spiffe: spiffe_id };
     let written = Authority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
     files::write(&written, force)?;
+    let lost: Vec<_> = old_hosts.iter().filter(|host| !subject.hosts.contains(host)).map(Host::to_string).collect();
+    if !lost.is_empty() {
+        eprintln!("seedlog: {name}.pem no longer names {}, because --host replaces all hosts", lost.join(","));
+    }
     Ok(written.map(|file| file.path).into())
 }

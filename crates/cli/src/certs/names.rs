@@ -8,6 +8,16 @@ use std::str::FromStr;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host(pub SanType);
 
+impl std::fmt::Display for Host {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.0 {
+            SanType::DnsName(name) => name.fmt(f),
+            SanType::IpAddress(ip) => ip.fmt(f),
+            other => write!(f, "{other:?}"),
+        }
+    }
+}
+
 impl FromStr for Host {
     type Err = String;
 

@@ -162,7 +162,7 @@ fn silent(member: &Member) -> Option<Located> {
             Certainty::Likely,
             format!("gossip has heard the node in the last seconds, but this machine does not reach it at {addr}"),
             "look again after 10 seconds, because the node may have just stopped; then correct advertise-host on this node, \
-             or open the way to this address",
+             or open the way to this address; with TLS, check that the node's certificate names this host",
         ),
         // A node that left is down on purpose.
         true if !member.is_member() => return None,

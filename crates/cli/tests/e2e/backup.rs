@@ -336,7 +336,7 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     fs::create_dir(scratch.path("full")).unwrap();
     fs::write(scratch.path("full/letter"), "").unwrap();
     let full = refused(&["backup", "restore", &target, &scratch.path("full")]);
-    assert!(full.contains("is not empty"), "{full}");
+    assert!(full.contains("is not empty") && !full.contains("delete"), "{full}");
     let nothing = refused(&["backup", "restore", &scratch.path("nothing"), &scratch.path("never")]);
     assert!(nothing.contains("has no backup"), "{nothing}");
     assert!(!Path::new(&scratch.path("never")).exists());

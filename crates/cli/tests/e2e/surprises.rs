@@ -1,6 +1,7 @@
 //! No command or request destroys what it does not name, and the exit code says what has happened.
 
-use crate::node::{Node, must, run, seedlog, text};
+use crate::cluster::within;
+use crate::node::{Node, SOON, must, run, seedlog, text};
 use crate::preloaded::json_of;
 use serde_json::{Value, json};
 use std::io::Read as _;
@@ -196,4 +197,21 @@ fn a_bundle_without_the_data_of_any_node_is_no_success() {
     let output = run(&["debug", "bundle", file.to_str().unwrap(), "--addr", "127.0.0.1:1"], b"");
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(std::fs::read_to_string(file).unwrap().contains("127.0.0.1:1"));
+}
+
+#[test]
+fn a_renewal_names_the_hosts_that_it_drops() {
+    let dir = tempfile::tempdir().unwrap();
+    let certs = dir.path().to_str().unwrap();
+    must(&["certs", "init", certs, "--host", "a.example,b.example,10.0.0.1"], b"");
+    let said = text(&run(&["certs", "issue", certs, "server", "--force", "--host", "b.example"], b"").stderr);
+    assert!(said.contains("a.example") && said.contains("10.0.0.1") && !said.contains("b.example"), "{said}");
+}
+
+#[test]
+fn a_node_logs_where_a_partition_ended_at_its_trim() {
+    let node = Node::start_with(&[]);
+    must(&["produce", "--addr", &node.rpc], b"a\nb\nc\n");
+    must(&["topic", "trim", "default", "2", "--yes", "--addr", &node.rpc], b"");
+    within(SOON, || node.stderr().contains("partition=0 first_offset=2 next_offset=3").then_some(()));
 }

@@ -125,13 +125,13 @@ pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) ->
 
 async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result<u64, KafkaError> {
     handler.confirm().await?;
-    let partition = handler.partition(Some(Action::Admin), name, number).await?.partition;
-    let (first, next) = partition.range();
+    let target = handler.partition(Some(Action::Admin), name, number).await?;
+    let (first, next) = target.partition.range();
     let asked = if offset == LATEST { next } else { offset.cast_unsigned() };
     if asked > next {
         return Err(ApiError::OffsetOutOfRange { asked, first, next }.into());
     }
-    Ok(partition.trim(asked).await.map_err(|error| handler.service.trim_error(error, name))?)
+    Ok(handler.service.trim_partition(name, &target, asked).await?)
 }
 
 /// A node has one directory. Clients do not learn its path.
