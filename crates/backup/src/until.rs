@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_log::{Command, Entry, Kind, Outcome, PartitionId, TopicInfo, Topics};
+use seedlog_log::{Checkpoint, Command, Entry, Kind, Outcome, PartitionId, TopicInfo, Topics};
 use std::fmt;
 use std::sync::Arc;
 
@@ -73,6 +73,16 @@ impl Until {
             return Err(self.not_covered(format!("it lacks {lacking} records from between {from} ms and {to} ms")));
         }
         let mut chunk = chunks[at].read(target).await?;
+        if let Some(later) = chunks.get(at + 1).filter(|later| later.before.index > end.index)
+            && end.time_ms + 1 < time_ms
+            && hides_a_change(&chunk.after, &later.read(target).await?.before)
+        {
+            let (from, to) = (end.time_ms, later.before.time_ms);
+            return Err(self.not_covered(format!(
+                "it lacks changes of topics or groups from between {from} ms and {to} ms; --until-offset restores the \
+                 records without them"
+            )));
+        }
         chunk.end_before(|fold| fold.state.time_ms >= time_ms);
         // Time counts have no append time. The last ones may be from after the moment, and would make its records older.
         let is_count = |entry: &&Entry| {
@@ -139,6 +149,13 @@ impl fmt::Display for Until {
 /// Whether partitions were created and deleted again in the gap between two chunks.
 fn hides_a_deletion(before: &Topics, after: &Topics) -> bool {
     (before.next_id()..after.next_id()).any(|id| after.partition(id).is_none())
+}
+
+/// Whether topics, their settings or committed offsets differ after the gap between two chunks. Trims do not count,
+/// because they cause the gaps.
+fn hides_a_change(before: &Checkpoint, after: &Checkpoint) -> bool {
+    let [old, new] = [before, after].map(|it| it.state.groups.iter().map(|(name, group)| (name, &group.offsets)));
+    old.ne(new) || before.state.topics.iter().ne(after.state.topics.iter())
 }
 
 /// The last topic of this name in the chunk, as it was at the end of the chunk or at its deletion.

@@ -144,3 +144,22 @@ fn a_restore_needs_the_chunks_from_the_oldest_record_of_any_topic_on() {
     std::fs::remove_file(&chunks[4].0).unwrap();
     assert!(refused(&["backup", "restore", &target, &scratch.path("never")]).contains("chunk is missing"));
 }
+
+#[test]
+fn a_time_in_a_gap_is_refused_if_more_than_a_trim_has_happened_there() {
+    for (line, is_restored) in
+        [("topic list", true), ("topic fence default 7", false), ("group seek g -t default --to end", false)]
+    {
+        let (node, scratch) = (Node::start_with(&[]), Scratch::new());
+        let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+        must(&["produce", "--addr", &node.rpc], ("x".repeat(600_000) + "\n").repeat(2).as_bytes());
+        backup(&target, &node.rpc);
+        at(&node, line);
+        let moment = jiff::Timestamp::from_millisecond(seedlog_runtime::clock::wall_ms() as i64).unwrap().to_string();
+        at(&node, "topic trim default 2 --yes");
+        backup(&target, &node.rpc);
+        let output = run(&["backup", "restore", &target, &dir, "--until-time", &moment], b"");
+        let is_refused = text(&output.stderr).contains("it lacks changes of topics or groups");
+        assert_eq!((output.status.success(), is_refused), (is_restored, !is_restored), "{line}: {output:?}");
+    }
+}
