@@ -38,7 +38,8 @@ impl Input {
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        Ok(Input::new(file, metadata.is_file().then_some(metadata.len()), CHUNK_BYTES))
+        let bytes = metadata.is_file().then_some(metadata.len());
+        Ok(Input::new(NamedFile { file, bytes: bytes.unwrap_or(0) }, bytes, CHUNK_BYTES))
     }
 
     /// Input that has ended.
@@ -62,5 +63,37 @@ impl Input {
         self.reader = reader;
         chunk.truncate(read?);
         Ok((!chunk.is_empty()).then(|| chunk.into()))
+    }
+}
+
+/// Fails at the end of a file that has become shorter than `bytes`, as after a rotation of logs.
+struct NamedFile {
+    file: File,
+    bytes: u64,
+}
+
+impl Read for NamedFile {
+    fn read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
+        match self.file.read(chunk)? {
+            0 if self.file.metadata()?.len() < self.bytes => {
+                Err(io::Error::other(format!("the file had {} bytes, and another program has cut it", self.bytes)))
+            }
+            read => Ok(read),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_that_is_cut_during_the_read_is_an_error() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(2 * CHUNK_BYTES as u64).unwrap();
+        let mut input = Input::open(file.path()).unwrap();
+        input.next().await.unwrap().unwrap();
+        file.as_file().set_len(0).unwrap();
+        assert!(input.next().await.unwrap_err().to_string().contains("has cut it"));
     }
 }

@@ -53,7 +53,9 @@ impl Survivor {
                 .to_owned();
         }
         if !stopped.others_suffice {
-            return "Nothing is lost: the cluster acknowledged no record without this node.".to_owned();
+            return "Nothing is lost if this disk has kept all that it synced: the cluster acknowledged no record \
+                    without this node."
+                .to_owned();
         }
         if stopped.has_led {
             return format!(
