@@ -36,7 +36,7 @@ impl Decoder {
         for stored in batches {
             let records = self.decompressed(partition, stored)?;
             let all = records.bytes();
-            let shares = |part: &[u8]| all.len() <= SHARED_BYTES_MAX.max(2 * bytes_max.max(part.len()));
+            let shares = |part: &[u8]| all.len() <= SHARED_BYTES_MAX.max(2 * part.len());
             for record in records.from(stored.skip) {
                 let record = record?;
                 if !out.is_empty() && bytes + record.bytes > bytes_max {
