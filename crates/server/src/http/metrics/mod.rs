@@ -28,11 +28,16 @@ use page::Page;
 use seedlog_raft::RepairCounters;
 pub use topics::of_partitions;
 
+static BUILDING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 /// The metrics of a node that serves.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     let node = service.monitor();
     // Nothing counts the memory of a page, so a scrape waits before it builds one.
     let disk = disk::measure(node).await;
+    // Anyone may ask for hundreds of pages. One thread builds them, and runs other tasks before each.
+    let _turn = BUILDING.lock().await;
+    tokio::task::yield_now().await;
     let mut page = Page::new();
     connections::add(&mut page);
     page.flag("ready", READY, service.unready_reasons().is_empty());
