@@ -3,7 +3,7 @@
 
 use crate::error::{Damage, OpenError};
 use crate::purge::Start;
-use crate::repair::stopped_at;
+use crate::repair::synced_to;
 use crate::segment::files::{StoreStart, no_longer_readable, read_state, read_store_start};
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{Scan, read_store, scan};
@@ -253,11 +253,11 @@ impl LogFiles {
         let store = path(dir, last.info.first_index, "store");
         let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
         let lacks_committed = committed >= Some(tail.after.next_index());
-        if lacks_committed || stopped_at::read(disk, dir) > tail.after.next_index() {
+        if lacks_committed || synced_to::read(disk, dir) > tail.after.next_index() {
             let what = if lacks_committed {
                 "committed entries are missing"
             } else {
-                "the log is shorter than `stopped_at` says"
+                "the log is shorter than `synced_to` says"
             };
             return Err(OpenError::Damaged(Damage {
                 file: store,

@@ -144,6 +144,7 @@ impl CheckedLog {
             fold: tail.after.clone(),
             next_batch,
             synced: last.map(|last| last.index),
+            synced_to: None,
             committed,
             dirty: false,
             unsealed: last.is_some(),

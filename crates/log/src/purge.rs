@@ -102,7 +102,7 @@ pub(crate) fn start_after(
     checkpoint: &Checkpoint,
     config: &Config,
 ) -> io::Result<(Segment, PurgedFiles)> {
-    crate::repair::stopped_at::clear(&**disk, dir)?;
+    crate::repair::synced_to::clear(&**disk, dir)?;
     let segments = disk.list(dir)?.into_iter().filter_map(|name| Some((parse_name(&name)?.0, dir.join(name))));
     let (earlier, later): (Vec<_>, Vec<_>) = segments.partition(|(index, _)| *index < checkpoint.next_index());
     for (_, file) in later {
@@ -174,6 +174,7 @@ impl Writer {
             start.write(&*writer.disk, &writer.dir).map_err(io_at("write", &start_path(&writer.dir)))?;
             let segments = writer.segments.clone();
             let _files = segments.lock_files();
+            writer.synced_to = None;
             let (segment, purged) = start_after(&writer.disk, &writer.dir, checkpoint, &writer.config)
                 .map_err(io_at("install the snapshot in", &writer.dir))?;
             let active = Arc::new(segment);

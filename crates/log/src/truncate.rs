@@ -1,7 +1,7 @@
 //! Removes uncommitted entries from the end of the log.
 
 use crate::error::WriteError;
-use crate::repair::stopped_at;
+use crate::repair::synced_to;
 use crate::segment::files::{Segment, unmark_closed};
 use crate::segment::name::path;
 use crate::writer::{Writer, io_at};
@@ -18,7 +18,7 @@ impl Writer {
     pub fn truncate_from(&mut self, index: u64) -> Result<(), WriteError> {
         self.check()?;
         assert!(!self.dirty, "truncated before the batch was synced");
-        self.guard(|writer| writer.truncate(index))
+        self.guard(|writer| writer.truncate(index)).map(|()| self.note_synced())
     }
 
     fn truncate(&mut self, index: u64) -> Result<(), WriteError> {
@@ -34,7 +34,8 @@ impl Writer {
         // Check the remaining entries before anything is removed. If this segment is damaged, only the next segment
         // shows where it ends, so the next segment must stay.
         let scan = segments.scan(&info, &segments.checkpoint(&table, last)?, index)?;
-        stopped_at::clear(&*self.disk, &self.dir).map_err(io_at("remove the file `stopped_at` in", &self.dir))?;
+        self.synced_to = None;
+        synced_to::clear(&*self.disk, &self.dir).map_err(io_at("remove the file `synced_to` in", &self.dir))?;
         let entries = (index - info.first_index) as u32;
         let _files = segments.lock_files();
         // The index of a closed segment is only as long as needed. Open the segment with a longer one.

@@ -218,7 +218,7 @@ pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> 
 }
 
 /// The files of `dir` that belong to no segment and that a start reads. All of them have the format of [`atomic_file`].
-/// A start ignores the files of other programs, and does not need `stopped_at`.
+/// A start ignores the files of other programs, and does not need `synced_to`.
 fn atomic_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
     let small = names.iter().filter(|name| ["damaged_from", "start", "tail_lost", "vote"].contains(&name.as_str()));

@@ -11,7 +11,7 @@ use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, padded};
 use crate::segments::Segments;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::{Entry, EntryId};
-use seedlog_runtime::disk::Disk;
+use seedlog_runtime::disk::{Disk, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,6 +32,8 @@ pub struct Writer {
     pub(crate) fold: Checkpoint,
     pub(crate) next_batch: u64,
     pub(crate) synced: Option<u64>,
+    /// The file `synced_to`, if it is open.
+    pub(crate) synced_to: Option<Arc<dyn File>>,
     pub(crate) committed: Option<u64>,
     /// The last batch is not synced yet.
     pub(crate) dirty: bool,
@@ -74,6 +76,7 @@ impl Writer {
             writer.check_store_is_in_place()?;
             writer.dirty = false;
             writer.synced = writer.fold.last.map(|last| last.index);
+            writer.note_synced();
             Ok(())
         })
     }

@@ -170,19 +170,19 @@ async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
 }
 
 #[test]
-fn a_log_that_was_cut_after_a_clean_stop_is_damaged() {
+fn a_log_that_was_cut_after_a_kill_is_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("groups/0/00000000000000000000.store");
     let mut node = Node::start(dir.path());
     must(&["produce", "--addr", &node.rpc], b"acknowledged\n");
-    assert_eq!(node.terminate(), Some(0));
+    node.kill();
     let bytes = std::fs::read(&store).unwrap();
     let record = bytes.windows(12).position(|bytes| bytes == b"acknowledged").unwrap();
     std::fs::write(&store, &bytes[..record]).unwrap();
     let verified = run(&["node", "verify", dir.path().to_str().unwrap()], b"");
     assert!(!verified.status.success(), "{verified:?}");
     // Without the mark, the cut looks like a write that a power loss interrupted.
-    std::fs::remove_file(store.with_file_name("stopped_at")).unwrap();
+    std::fs::remove_file(store.with_file_name("synced_to")).unwrap();
     must(&["node", "verify", dir.path().to_str().unwrap()], b"");
 }
 

@@ -6,5 +6,5 @@ pub(crate) mod online;
 pub(crate) mod rewrite;
 pub(crate) mod salvage;
 pub(crate) mod scrub;
-pub(crate) mod stopped_at;
 pub(crate) mod survey;
+pub(crate) mod synced_to;

@@ -8,8 +8,8 @@ use crate::error::OpenError;
 use crate::purge::{Start, start_path};
 use crate::repair::rewrite::StoreRewrite;
 use crate::repair::salvage::Salvage;
-use crate::repair::stopped_at;
 use crate::repair::survey::{DamageSurvey, SegmentSurvey};
+use crate::repair::synced_to;
 use crate::segment::files;
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
@@ -180,8 +180,8 @@ impl SegmentRepair<'_> {
 
 /// Removes the entry at `index` and all later ones. Removes whole segments first, the newest one first.
 fn cut_end(disk: &dyn Disk, dir: &Path, survey: &mut DamageSurvey, index: u64) -> Result<(), OpenError> {
-    let io = |error| OpenError::Io { what: "remove the file `stopped_at` in", path: dir.to_owned(), error };
-    stopped_at::clear(disk, dir).map_err(io)?;
+    let io = |error| OpenError::Io { what: "remove the file `synced_to` in", path: dir.to_owned(), error };
+    synced_to::clear(disk, dir).map_err(io)?;
     let kept = survey.segments.partition_point(|segment| segment.first_index < index).max(1);
     let closed = survey.segments[kept - 1..].iter().map(|segment| segment.first_index);
     let io = |error| OpenError::Io { what: "reopen a segment in", path: dir.to_owned(), error };

@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::error::OpenError;
 use crate::purge::Start;
 use crate::repair::salvage::{Salvage, SalvageSummary, read_readable};
-use crate::repair::stopped_at;
+use crate::repair::synced_to;
 use crate::segment::files::{read_state, read_state_again, read_store_header};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::{parse_name, path};
@@ -43,7 +43,7 @@ pub struct DamageReport {
     pub membership: Bytes,
     /// It is unknown whether the log had entries after `end`.
     pub end_unknown: bool,
-    /// The newest store is missing, is shorter than at the last stop, or has a damaged header. So the log's last entry
+    /// The newest store is missing, is shorter than at its last sync, or has a damaged header. So the log's last entry
     /// will never be known. If this is false and `end_unknown` is true, a part of the newest store cannot be read
     /// now.
     pub end_lost: bool,
@@ -182,7 +182,7 @@ impl DamageSurvey {
         let settled_to = synced_to.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
         let end = newest.salvaged.sound_end(settled_to);
         let is_closed = names.iter().any(|name| parse_name(name) == Some((newest.first_index, "closed")));
-        let is_short = end < stopped_at::read(disk, dir) && newest.header.is_some() && !newest.salvaged.unreadable;
+        let is_short = end < synced_to::read(disk, dir) && newest.header.is_some() && !newest.salvaged.unreadable;
         let end_lost = is_closed || is_short || newest.header.is_none() && !newest.header_unreadable;
         // An unreadable part may contain another batch.
         let end_unknown = end_lost || newest.header.is_none() || newest.salvaged.unreadable;

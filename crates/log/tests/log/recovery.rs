@@ -273,13 +273,17 @@ fn the_segment_before_proves_the_loss_of_the_newest_segments_with_all_their_file
 }
 
 #[test]
-fn a_log_that_is_shorter_than_at_its_stop_has_lost_its_end() {
-    for is_zeroed in [false, true] {
+fn a_log_that_is_shorter_than_at_its_last_sync_has_lost_its_end() {
+    for (is_zeroed, is_stopped) in [(false, false), (false, true), (true, false), (true, true)] {
         let disk = SimDisk::new(1);
         let mut opened = reopen(&disk, &Config::default()).unwrap();
-        append(&mut opened, &["kept", "first lost", "second lost"]);
-        opened.writer.seal().unwrap();
-        opened.writer.note_stop().unwrap();
+        append(&mut opened, &["kept", "replaced"]);
+        opened.writer.truncate_from(1).unwrap();
+        append(&mut opened, &["first lost", "second lost"]);
+        if is_stopped {
+            opened.writer.note_stop().unwrap();
+            disk.power_loss(1);
+        }
         drop(opened);
         // A start that is interrupted does not write the mark again.
         drop(reopen(&disk, &Config::default()).unwrap());
@@ -298,7 +302,7 @@ fn a_log_that_is_shorter_than_at_its_stop_has_lost_its_end() {
         let plan = seedlog_log::RepairPlan { end: Some(report.end), end_lost: true, ..Default::default() };
         seedlog_log::repair(&disk, &dir(), &Config::default(), &plan).unwrap();
         assert_eq!(values(&reopen(&disk, &Config::default()).unwrap()), ["kept"]);
-        assert!(!disk.exists(&dir().join("stopped_at")).unwrap());
+        assert!(!disk.exists(&dir().join("synced_to")).unwrap());
     }
 }
 
