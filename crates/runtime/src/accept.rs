@@ -6,6 +6,7 @@
 
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;
+use crate::memory::socket::SocketBuffers;
 use crate::memory::{Account, Charge, accounts};
 use std::collections::BTreeMap;
 use std::io;
@@ -66,12 +67,17 @@ pub fn connection_counts() -> ConnectionCounts {
 #[derive(Debug)]
 pub struct OpenConnection {
     buffers: Charge,
+    _socket_buffers: SocketBuffers,
 }
 
 impl OpenConnection {
-    pub(crate) fn new() -> OpenConnection {
+    pub(crate) fn new(socket: &TcpStream) -> OpenConnection {
         OPEN.fetch_add(1, Ordering::Relaxed);
-        OpenConnection { buffers: accounts().open().charge(CONNECTION_BYTES) }
+        let account = accounts().open();
+        OpenConnection {
+            buffers: account.charge(CONNECTION_BYTES),
+            _socket_buffers: SocketBuffers::new(socket, &account),
+        }
     }
 
     pub fn account(&self) -> &Account {
@@ -115,7 +121,8 @@ pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
                 let _ = socket.set_nodelay(true);
                 #[cfg(target_os = "linux")]
                 let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-                return (socket, OpenConnection::new());
+                let connection = OpenConnection::new(&socket);
+                return (socket, connection);
             }
             // The client has closed the connection already.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}

@@ -141,6 +141,7 @@ impl Accounts {
     #[allow(clippy::disallowed_methods, reason = "this thread runs no tasks")]
     fn measure_for_ever(&self) {
         loop {
+            super::socket::measure_some();
             self.limit_bytes(self.bytes_max);
             let is_urgent = self.bytes() > self.bytes_max / 32 || self.excess.is_critical();
             std::thread::sleep(if is_urgent { MEASURE_EVERY } else { 10 * MEASURE_EVERY });

@@ -21,6 +21,8 @@ mod head;
 mod request;
 mod reservation;
 #[cfg(not(madsim))]
+pub mod socket;
+#[cfg(not(madsim))]
 mod transport;
 
 pub use account::{Account, Accounts, Charge, Rank, accounts};

@@ -137,8 +137,9 @@ mod tests {
     async fn pair() -> (Gathering, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
-        let near = Socket::Left(near.unwrap());
-        (Gathering::new(near, OpenConnection::new(), Caller::default()), far.unwrap().0)
+        let near = near.unwrap();
+        let connection = OpenConnection::new(&near);
+        (Gathering::new(Socket::Left(near), connection, Caller::default()), far.unwrap().0)
     }
 
     #[tokio::test]

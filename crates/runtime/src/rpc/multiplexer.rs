@@ -7,6 +7,7 @@ use super::socket::{Socket, peek, server_name, tcp};
 use super::{Kafka, stream};
 use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept, warn};
 use crate::clock;
+use crate::memory::socket::limit_unread_bytes;
 use crate::tls::{Handshakes, ServerTls};
 use std::io;
 use std::sync::Arc;
@@ -87,6 +88,7 @@ impl Accepted {
 
     async fn serve(self, kafka: Kafka) {
         let Accepted { socket, connection, caller } = self;
+        limit_unread_bytes(tcp(&socket));
         // The protocol has no pings, and load balancers drop idle connections silently.
         #[cfg(target_os = "linux")]
         {

@@ -88,6 +88,7 @@ async fn serve_connection(
     let requests = Arc::new(Requests::default());
     let (counted, account) = (requests.clone(), connection.account().clone());
     let caller = Caller { address: socket.peer_addr().ok(), account, ..Caller::default() };
+    memory::socket::limit_unread_bytes(&socket);
     let socket = Counted::new(socket, connection.account());
     let transport = socket.transport().clone();
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
