@@ -8,7 +8,7 @@ seedlog:
     other names: { nameOverride: log, image: { repository: registry.example/seedlog, tag: 1.2.3, pullPolicy: Always } }
     a long name: { fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-service }
     settings: &settings
-      config: { dead-server-grace: 7d, heartbeat-ms: 300, segment-bytes-max: 128MiB, scrub-rate: "0", log: debug, trace-ratio: 0.05 }
+      config: { dead-server-grace: 7d, heartbeat-ms: 300, segment-bytes-max: 16MiB, scrub-rate: "0", log: debug, trace-ratio: 0.05 }
       extraEnv: [{ name: SEEDLOG_HTTP_ADDR, value: "[::]:8080" }]
       httpHosts: [log.example.org]
     TLS from a Secret: &tls { tls: { existingSecret: my-certificate }, gossip: { existingSecret: my-gossip-key } }

@@ -13,7 +13,7 @@ unit, such as 64MiB:
 
   data-dir: /var/lib/seedlog          # agent.yaml; in agent.toml: data-dir = \"/var/lib/seedlog\"
   bootstrap: true
-  segment-bytes-max: 128MiB
+  segment-bytes-max: 16MiB
 
 Examples:
   seedlog agent --data-dir /var/lib/seedlog --bootstrap     a new cluster, on loopback

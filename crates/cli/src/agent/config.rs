@@ -87,11 +87,13 @@ impl Settings {
     /// A start and a repair hold up to two segments in memory.
     fn check_segments_fit(&self) -> Result<(), BadSetting> {
         let (segment, memory) = (&self.segment_bytes_max, &self.memory.value);
-        if segment.value.0 <= memory.0 / 4 {
+        if segment.value.0 <= self.budget()?.segment_bytes() {
             return Ok(());
         }
-        let message =
-            format!("segment-bytes-max is {}, and the limit is a quarter of memory ({memory})", segment.value);
+        let message = format!(
+            "segment-bytes-max is {}, and the limit is a sixteenth of memory ({memory}), in whole MiB",
+            segment.value
+        );
         Err(BadSetting::OutOfRange { message, from: segment.from.clone() })
     }
 

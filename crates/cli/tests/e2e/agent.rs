@@ -83,12 +83,12 @@ fn a_flag_goes_before_the_environment_that_before_the_file_and_that_before_the_d
 }
 
 #[test]
-fn a_node_with_little_memory_has_smaller_segments_unless_their_size_is_given() {
+fn a_node_with_little_memory_has_smaller_segments() {
     let mib = |args: &[&str]| printed(args, &[])["segment-bytes-max"]["value"].as_u64().unwrap() >> 20;
     assert_eq!([mib(&["--memory", "256MiB"]), mib(&["--memory", "8GiB"])], [16, 64]);
-    assert_eq!(mib(&["--memory", "256MiB", "--segment-bytes-max", "64MiB"]), 64);
-    let refused = run(&["agent", "--data-dir", "/dev/null", "--memory", "256MiB", "--segment-bytes-max", "65MiB"], b"");
-    assert!(text(&refused.stderr).contains("is 65MiB, and the limit is a quarter of memory (256MiB)"), "{refused:?}");
+    assert_eq!(mib(&["--memory", "2GiB", "--segment-bytes-max", "128MiB"]), 128);
+    let refused = run(&["agent", "--data-dir", "/dev/null", "--memory", "256MiB", "--segment-bytes-max", "17MiB"], b"");
+    assert!(text(&refused.stderr).contains("is 17MiB, and the limit is a sixteenth of memory (256MiB)"), "{refused:?}");
 }
 
 #[test]
