@@ -77,3 +77,20 @@ impl Decoder {
         Ok(records)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_keeps_its_batch_in_memory_only_if_the_batch_is_small_or_mostly_this_record() {
+        for (lengths, is_shared) in [([10, 60_000], true), ([10, 70_000], false), ([70_000, 10], true)] {
+            let records = lengths.map(|bytes| Record { value: vec![b'x'; bytes].into(), ..Record::default() });
+            let batch = seedlog_api::encode(&records, 0, Compression::None).unwrap().bytes().clone();
+            let stored = [StoredBatch { batch, ..StoredBatch::default() }];
+            let (read, _) = Decoder::default().records(1, &stored, 1, usize::MAX).unwrap();
+            assert_eq!(read[0].value, records[0].value);
+            assert_eq!(stored[0].batch.as_ptr_range().contains(&read[0].value.as_ptr()), is_shared, "{lengths:?}");
+        }
+    }
+}

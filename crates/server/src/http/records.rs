@@ -47,7 +47,8 @@ struct RecordIn {
     value_text: Optional<String>,
     key: Option<String>,
     key_text: Optional<String>,
-    headers: Vec<Object<HeaderIn>>,
+    /// A `Vec` with one header would keep room for four.
+    headers: Box<[Object<HeaderIn>]>,
     timestamp_ms: Optional<Whole<i64>>,
     #[serde(rename = "type")]
     kind: Whole<u32>,

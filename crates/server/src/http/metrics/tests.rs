@@ -163,6 +163,19 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
 }
 
 #[tokio::test]
+async fn other_tasks_run_between_the_pages_of_many_scrapes() {
+    let stage = Stage::Serving(serving().await);
+    let scrapes: Vec<_> = (0..50).map(|_| tokio::spawn(scrape(stage.clone()))).collect();
+    let mut before = 0;
+    while before < scrapes.len() {
+        tokio::task::yield_now().await;
+        let built = scrapes.iter().filter(|scrape| scrape.is_finished()).count();
+        assert!(built <= before + 2, "{} pages in a row", built - before);
+        before = built;
+    }
+}
+
+#[tokio::test]
 async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
     let service = serving().await;
     let text = scrape(Stage::Serving(service.clone())).await;
