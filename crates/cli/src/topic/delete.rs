@@ -86,6 +86,12 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
     };
     if !args.yes {
         confirm(&what(&topic))?;
+        let now = client.describe().await.map_err(|error| Failure::call(&addr, error))?.topic.unwrap_or_default();
+        let appended = |topic: &Topic| topic.partitions.iter().map(|it| u128::from(it.next_offset)).sum::<u128>();
+        if appended(&now) > appended(&topic) {
+            eprintln!("a producer has written to the topic during the question");
+            confirm(&format!("{}, with all that still arrive", what(&now)))?;
+        }
     }
     let deleted = client.delete_topic().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&deleted), &format!("deleted {}\n", what(&deleted)))

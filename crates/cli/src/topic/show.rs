@@ -123,7 +123,9 @@ fn retention_json(Retention { bytes_max, age_ms_max }: Retention) -> Value {
 pub fn retention_text(topic: &Topic) -> String {
     let Retention { bytes_max, age_ms_max } = topic.retention.unwrap_or_default();
     let age = (age_ms_max > 0).then(|| format!("at most {} old", Age(age_ms_max)));
-    let bytes = (bytes_max > 0).then(|| format!("at most {} in each partition", Size(bytes_max)));
+    let size = Size(bytes_max).to_string();
+    let unit = if size.ends_with('B') { "" } else { " bytes" };
+    let bytes = (bytes_max > 0).then(|| format!("at most {size}{unit} in each partition"));
     let limits = match (age, bytes) {
         (age @ Some(_), bytes) | (age, bytes @ Some(_)) if topic.cleanup_policy != KEEPS_ALL => {
             age.into_iter().chain(bytes).collect::<Vec<_>>().join(", ")

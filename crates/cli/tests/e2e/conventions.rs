@@ -16,15 +16,19 @@ fn with_addr(addr: &str, args: &[&str]) -> Output {
     seedlog(args).env("SEEDLOG_ADDR", addr).output().unwrap()
 }
 
-/// Runs a command whose stdin, stdout and stderr are a terminal. Returns its exit code and what the terminal shows.
-fn on_a_terminal(args: &[&str], typed: &str) -> (Option<i32>, String) {
+/// Starts a command whose stdin, stdout and stderr are a terminal.
+fn start_on_a_terminal(args: &[&str]) -> Child {
     let command: String = args.iter().map(|arg| format!(" '{arg}'")).collect();
-    let mut script = Command::new("script")
+    Command::new("script")
         .args(["-qec", &format!("{}{command}", env!("CARGO_BIN_EXE_seedlog")), "/dev/null"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .unwrap();
+        .unwrap()
+}
+
+/// Returns the exit code of the command, and what the terminal shows.
+fn answer(mut script: Child, typed: &str) -> (Option<i32>, String) {
     script.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
     let output = script.wait_with_output().unwrap();
     (output.status.code(), text(&output.stdout))
@@ -140,7 +144,8 @@ fn a_trim_past_the_end_is_refused() {
 #[test]
 fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     let node = Node::start_with(&[]);
-    let typed = |args: &[&str], typed: &str| on_a_terminal(&[args, &["--addr", &node.rpc]].concat(), typed);
+    let typed =
+        |args: &[&str], typed: &str| answer(start_on_a_terminal(&[args, &["--addr", &node.rpc]].concat()), typed);
     let (code, shown) = typed(&["produce"], "a\nb\n");
     assert!(code == Some(0) && shown.contains("Ctrl-D ends the input"), "{code:?} {shown}");
     assert!(shown.contains("2 records acknowledged"), "{shown}");
@@ -160,6 +165,19 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     assert_eq!(typed(&["topic", "set", "default", "--max-age", "8d"], "").0, Some(0));
     assert_eq!(typed(&["topic", "trim", "default", "2", "--yes"], "").0, Some(0));
     assert_eq!(text(&must(&["consume", "--addr", &node.rpc], b"")), "");
+}
+
+#[test]
+fn a_deletion_asks_again_if_records_arrive_during_its_question() {
+    let node = Node::start_with(&[]);
+    let produce = || must(&["produce", "-t", "used", "--addr", &node.rpc], b"a\n");
+    produce();
+    let mut script = start_on_a_terminal(&["topic", "delete", "used", "--addr", &node.rpc]);
+    BufReader::new(script.stdout.as_mut().unwrap()).skip_until(b'?').unwrap();
+    produce();
+    let (code, shown) = answer(script, "y\nn\n");
+    assert!(code == Some(1) && shown.contains("its 2 records"), "{code:?} {shown}");
+    assert_eq!(text(&must(&["consume", "-t", "used", "--addr", &node.rpc], b"")), "a\na\n");
 }
 
 #[test]
