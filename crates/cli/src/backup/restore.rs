@@ -108,7 +108,8 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     if !lacking.is_empty() {
         report::warn("the restored log lacks records that the cluster had at that time:", &lacking);
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
-        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has";
+        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has. The \
+                    trim has the time of the leader's clock";
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
     let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
