@@ -31,6 +31,7 @@ mod own_trace;
 mod ping;
 mod produce;
 mod progress;
+mod question;
 mod recover;
 mod runtime;
 mod scrub;

@@ -3,6 +3,7 @@
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
 use crate::failure::{Exit, Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
+use crate::question::confirm_current;
 use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
@@ -97,7 +98,7 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
         return status.gap.map_or(Ok(shown), |gap| Err(failed(gap)));
     }
     if args.skip_trimmed && !args.yes {
-        crate::topic::confirm(&deleted_by_skipping(&mirror.status().await.map_err(failed)?))?;
+        confirm_current(async || Ok(Some(deleted_by_skipping(&mirror.status().await.map_err(failed)?)))).await?;
     }
     let mut signals = Signals::install()?;
     let (bar, mut log, mut refused_groups) = (crate::progress::bar(None, "{spinner} {msg}"), log(), Vec::new());

@@ -5,8 +5,8 @@ use crate::connect::{self, Connection, Found};
 use crate::consume::StartAt;
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
+use crate::question::confirm_current;
 use crate::table::{or_dash, table};
-use crate::topic::confirm;
 use clap::Args;
 use seedlog_client::{
     ApiError, Client, CommitOffsetsRequest, Error, Fetch, GroupPartition, PartitionOffset, Start, TopicOffsets,
@@ -140,22 +140,26 @@ async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64
 
 pub async fn delete(args: Delete, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&args.connection).await?;
-    let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
-    let offsets = |count| counted(count, "committed offset");
-    let what = match &args.topic {
-        Some(topic) => {
-            let chosen = show::partitions(&group).filter(|(of, it)| of.name == *topic && it.offset.is_some());
-            format!("{} of the group {:?} in {topic:?}", offsets(chosen.count() as u64), group.name)
+    let describe = async || {
+        let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
+        if !group.members.is_empty() {
+            let members = counted(group.members.len() as u64, "member");
+            return Err(Failure::new(format!("nothing was deleted: the group {:?} has {members}", group.name)));
         }
-        None => format!("the group {:?} and its {}", group.name, offsets(group.offsets.into())),
+        let offsets = |count| counted(count, "committed offset");
+        let what = match &args.topic {
+            Some(topic) => {
+                let chosen = show::partitions(&group).filter(|(of, it)| of.name == *topic && it.offset.is_some());
+                format!("{} of the group {:?} in {topic:?}", offsets(chosen.count() as u64), group.name)
+            }
+            None => format!("the group {:?} and its {}", group.name, offsets(group.offsets.into())),
+        };
+        Ok((group, what))
     };
-    if !group.members.is_empty() {
-        let members = counted(group.members.len() as u64, "member");
-        return Err(Failure::new(format!("nothing was deleted: the group {:?} has {members}", group.name)));
-    }
     if !args.yes {
-        confirm(&what)?;
+        confirm_current(async || Ok(Some(describe().await?.1))).await?;
     }
+    let (group, what) = describe().await?;
     client.delete_group(&args.name, args.topic.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
 }

@@ -1,13 +1,13 @@
 //! `seedlog topic trim` and `seedlog topic delete`.
 
-use super::named::{Named, Opened, partition};
+use super::named::{Named, Opened, describe, partition};
 use super::show;
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
+use crate::question::{confirm, confirm_current};
 use clap::Args;
 use seedlog_client::{DEFAULT_TOPIC, Partition, Topic};
 use serde_json::json;
-use std::io::{self, IsTerminal as _};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -77,7 +77,7 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
             "the topic \"default\" cannot be deleted; `seedlog topic trim` deletes its records",
         ));
     }
-    let Opened { addr, client, topic, .. } = args.topic.open().await?;
+    let Opened { addr, client, .. } = args.topic.open().await?;
     let what = |topic: &Topic| {
         let records = counted(show::records(topic), "record");
         let size =
@@ -85,26 +85,8 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
         format!("the topic {:?} and its {records}{size}", topic.name)
     };
     if !args.yes {
-        confirm(&what(&topic))?;
-        let now = client.describe().await.map_err(|error| Failure::call(&addr, error))?.topic.unwrap_or_default();
-        let appended = |topic: &Topic| topic.partitions.iter().map(|it| u128::from(it.next_offset)).sum::<u128>();
-        if appended(&now) > appended(&topic) {
-            eprintln!("a producer has written to the topic during the question");
-            confirm(&format!("{}, with all that still arrive", what(&now)))?;
-        }
+        confirm_current(async || Ok(Some(what(&describe(&client, &addr).await?.0)))).await?;
     }
     let deleted = client.delete_topic().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&deleted), &format!("deleted {}\n", what(&deleted)))
-}
-
-/// Asks whether to delete `what`. Without a terminal, the answer is no.
-pub fn confirm(what: &str) -> Result<(), Failure> {
-    if !io::stdin().is_terminal() {
-        return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
-    }
-    eprint!("delete {what}? Only a backup brings them back. [y/N] ");
-    let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
-    read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
-    if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { Err(Failure::new("nothing was deleted")) }
 }

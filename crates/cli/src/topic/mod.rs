@@ -5,5 +5,4 @@ mod named;
 pub mod settings;
 pub mod show;
 
-pub use delete::confirm;
 pub use named::{name, numbered, partition};

@@ -31,10 +31,15 @@ impl Named {
     pub async fn open(&self) -> Result<Opened, Failure> {
         let Found { addr, client, .. } = connect::node(&self.connection).await?;
         let client = client.topic(&self.name);
-        let mut described = client.describe().await.map_err(|error| Failure::call(&addr, error))?;
-        let topic = described.topic.take().unwrap_or_default();
+        let (topic, described) = describe(&client, &addr).await?;
         Ok(Opened { addr, client: client.topic_id(topic.id), topic, described })
     }
+}
+
+/// The topic of `client` as it is now, and the rest of the answer of the node at `addr`.
+pub async fn describe(client: &Client, addr: &str) -> Result<(Topic, DescribeTopicResponse), Failure> {
+    let mut described = client.describe().await.map_err(|error| Failure::call(addr, error))?;
+    Ok((described.topic.take().unwrap_or_default(), described))
 }
 
 /// Reads the name of a topic from the command line.

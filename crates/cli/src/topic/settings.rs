@@ -1,12 +1,12 @@
 //! `seedlog topic create`, `seedlog topic set` and `seedlog topic fence`.
 
-use super::delete::confirm;
-use super::named::{Named, Opened};
+use super::named::{Named, Opened, describe};
 use super::show;
 use crate::connect::{self, Found};
 use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
+use crate::question::confirm_current;
 use crate::size::Size;
 use clap::{ArgGroup, Args};
 use seedlog_client::{Retention, Topic, TopicChange};
@@ -152,9 +152,13 @@ pub async fn set(args: Set, format: Output) -> Exit {
     if args.none {
         (change.bytes_max, change.age_ms_max) = (Some(0), Some(0));
     }
-    let Opened { addr, client, topic, described } = args.topic.open().await?;
-    if let Some(what) = deleted_at_once(&topic, &change, described.counted_ms).filter(|_| !args.yes) {
-        confirm(&what)?;
+    let Opened { addr, client, .. } = args.topic.open().await?;
+    let what = async || {
+        let (topic, described) = describe(&client, &addr).await?;
+        Ok(deleted_at_once(&topic, &change, described.counted_ms))
+    };
+    if !args.yes {
+        confirm_current(what).await?;
     }
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
     let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();

@@ -168,16 +168,23 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
 }
 
 #[test]
-fn a_deletion_asks_again_if_records_arrive_during_its_question() {
+fn a_deletion_asks_again_if_its_amount_grows_during_the_question() {
     let node = Node::start_with(&[]);
-    let produce = || must(&["produce", "-t", "used", "--addr", &node.rpc], b"a\n");
-    produce();
-    let mut script = start_on_a_terminal(&["topic", "delete", "used", "--addr", &node.rpc]);
-    BufReader::new(script.stdout.as_mut().unwrap()).skip_until(b'?').unwrap();
-    produce();
-    let (code, shown) = answer(script, "y\nn\n");
-    assert!(code == Some(1) && shown.contains("its 2 records"), "{code:?} {shown}");
-    assert_eq!(text(&must(&["consume", "-t", "used", "--addr", &node.rpc], b"")), "a\na\n");
+    let at_node = |words: &'static str| words.split(' ').chain(["--addr", &node.rpc]).collect::<Vec<_>>();
+    must(&at_node("produce -t used -m a"), b"");
+    must(&at_node("group seek g -t used --to earliest"), b"");
+    for (command, meanwhile, asked) in [
+        ("topic delete used", "produce -t used -m b", "its 2 records"),
+        ("topic set used --max-age 1s", "produce -t used -m c", "at most 3 records"),
+        ("group delete g", "group seek g -t default --to earliest", "its 2 committed offsets"),
+    ] {
+        let mut script = start_on_a_terminal(&at_node(command));
+        BufReader::new(script.stdout.as_mut().unwrap()).skip_until(b'?').unwrap();
+        must(&at_node(meanwhile), b"");
+        let (code, shown) = answer(script, "y\nn\n");
+        assert!(code == Some(1) && shown.contains(asked), "{command}: {code:?} {shown}");
+    }
+    assert_eq!(text(&must(&at_node("consume -t used"), b"")), "a\nb\nc\n");
 }
 
 #[test]
