@@ -95,7 +95,8 @@ settings! {
         /// Memory of the node, at least 192MiB; its limits for requests and connections follow from it [default: the
         /// limit of the container, or a quarter of the machine's memory]
         memory: Set<Size> = Size(memory::available());
-        /// Maximum size of a segment file, 4KiB to 4GiB [default: 64MiB, or a sixteenth of memory if that is less]
+        /// Maximum size of a segment file, 4KiB to 4GiB, and at most a sixteenth of memory [default: 64MiB, or a
+        /// sixteenth of memory if that is less]
         segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
         /// Refuse new records when the disk has less free space than this; reads go on. At least 33.25MiB, or less with
         /// little memory
