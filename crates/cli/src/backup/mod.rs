@@ -13,6 +13,7 @@ use seedlog_backup::{Error, Taken, Target, take};
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
+use std::path::Path;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -28,7 +29,7 @@ Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
   seedlog backup create s3://my-bucket/seedlog --output json | jq .new_records")]
 pub struct Backup {
-    /// A directory, or a folder of an S3-compatible bucket: s3://BUCKET/FOLDER
+    /// A directory whose parent exists, or a folder of an S3-compatible bucket: s3://BUCKET/FOLDER
     pub target: String,
 
     #[command(flatten)]
@@ -37,6 +38,11 @@ pub struct Backup {
 
 pub async fn run(args: Backup, format: Output) -> Exit {
     let mut target = target(&args.target)?;
+    // Without its volume, the backup would succeed on the wrong disk.
+    let parent = Path::new(&args.target).parent().filter(|_| !is_bucket(&args.target));
+    if let Some(missing) = parent.filter(|dir| dir.join(".").try_exists().is_ok_and(|exists| !exists)) {
+        return Err(Failure::usage(format!("{} does not exist: mount or create it first", missing.display())));
+    }
     let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, &client, |done, all| {
@@ -68,9 +74,13 @@ pub async fn run(args: Backup, format: Output) -> Exit {
     if is_confirmed { Ok(done) } else { Err(Failure::new(unconfirmed())) }
 }
 
+fn is_bucket(target: &str) -> bool {
+    target.contains("://")
+}
+
 /// Reads the TARGET of a command.
 fn target(given: &str) -> Result<Target, Failure> {
-    if given.contains("://") {
+    if is_bucket(given) {
         return Target::bucket(given).map_err(Failure::usage);
     }
     let dir = local_path::absolute(given.as_ref(), "a local directory or s3://BUCKET/FOLDER")?;

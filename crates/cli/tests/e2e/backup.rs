@@ -401,7 +401,7 @@ fn other_nodes_join_the_restored_one() {
 #[test]
 fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
     let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-    for target in ["user@host:/x", "~/x", "s3:/b", "-"] {
+    for target in ["user@host:/x", "~/x", "s3:/b", "-", "not-mounted/x"] {
         let output =
             seedlog(&["backup", "create", target, "--addr", &node.rpc]).current_dir(&scratch.0).output().unwrap();
         assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 0), "{output:?}");
