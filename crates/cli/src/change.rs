@@ -2,6 +2,7 @@
 
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Exit, Failure};
+use crate::logs::print_message;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_client::{GetServersResponse, Liveness, Role, Server};
@@ -87,7 +88,16 @@ pub async fn remove(args: Remove, format: Output) -> Exit {
     let servers = removable(members);
     let id = resolve(&args.node, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::change(&addr, error))?;
+    let voters = servers.iter().filter(|server| is_voter(server) && server.id != id).count() as u64;
+    if voters < 3 {
+        let left = output::counted(voters, "voter");
+        print_message("WARN", format_args!("the cluster has {left} now, and takes no writes if one voter fails"));
+    }
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
+}
+
+fn is_voter(server: &Server) -> bool {
+    matches!(server.role(), Role::Leader | Role::Voter)
 }
 
 /// The members, and the running non-members that have the name of one: the operator may mean either of the two.
@@ -102,7 +112,6 @@ pub async fn replace(args: Replace, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&args.connection).await?;
     let GetServersResponse { servers, non_members } = members;
     let all = [servers, non_members].concat();
-    let is_voter = |server: &Server| matches!(server.role(), Role::Leader | Role::Voter);
     let (voters, others): (Vec<Server>, Vec<Server>) = all.iter().cloned().partition(is_voter);
     let old = resolve_among(&args.old, &voters, &all)?;
     let new = resolve_among(&args.new, &others, &all)?;

@@ -242,7 +242,8 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
     assert_eq!((cluster.consume(2, 0), ids(&cluster)), ("YQ==".to_owned(), before));
     let gone = cluster.number(&cluster.leaders(0)[0]);
     let (one, other) = ((gone + 1) % 3, (gone + 2) % 3);
-    must(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    let first = run(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    assert!(first.status.success() && text(&first.stderr).contains("has 2 voters now"), "{first:?}");
     let offset = within(SOON, || cluster.produce(one, "Yg=="));
     assert_eq!(cluster.consume(other, offset), "Yg==");
     within(SOON, || (cluster.servers(one).len() == 2 && cluster.leaders(one).len() == 1).then_some(()));
