@@ -99,7 +99,7 @@ impl Service {
                 return Err(ApiError::OffsetOutOfRange { asked, first, next });
             }
         }
-        Ok(TrimResponse { first_offset: self.trim_partition(&request.topic, &target, asked).await? })
+        Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })
     }
 
     /// Returns the new first offset. The line in the node's log has what an operator needs to restore the records.
