@@ -109,7 +109,9 @@ fn full_followers(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     let (down_ms, seed) = (rng.random_range(1..=300), rng.random());
-    plan.then(Target::Leader, Fault::LostWrites { for_ms: 1_500, down_ms, seed, what: None }, 2_500);
+    for what in [None, Some(Damage::Cut)] {
+        plan.then(Target::Leader, Fault::LostWrites { for_ms: 1_500, down_ms, seed, what }, 2_500);
+    }
     for number in 1..=plan.nodes {
         let (point, power_seed) = (Point::MarkerRename, Some(rng.random()));
         let loss = Fault::CrashAtPoint { point, skip: 0, at: At::Before, power_seed, within_ms: 1_500, down_ms };

@@ -13,13 +13,14 @@ use crate::plan::Damage;
 use crate::world::now_ns;
 use rand::RngExt as _;
 use seedlog_log::EntryId;
-use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::disk::sim::{FaultKind, SimDisk};
 use seedlog_runtime::rng::keyed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// How often the conditions for the fault are checked.
 const POLL_EVERY_MS: u64 = 5;
+const SYNCED_TO: &str = "synced_to";
 const HAPPENED: &str = "writes_silently_lost";
 
 /// The content of the disk when the fault began.
@@ -43,6 +44,8 @@ pub(super) struct Lost {
     last: EntryId,
     /// The damage may have hit no entry.
     may_be_harmless: bool,
+    /// The node's own disk shows that it had synced `last`.
+    is_evident: bool,
 }
 
 impl Supervisor {
@@ -86,7 +89,8 @@ impl Supervisor {
             self.world.fired(HAPPENED);
             self.damaged = Some(at);
         }
-        self.lost_writes = Some(Lost { at, leader, term, last, may_be_harmless: what.is_some() });
+        let is_evident = what.is_some() && keep_synced_to(&self.nodes[at].machine.disk) > Some(last.index);
+        self.lost_writes = Some(Lost { at, leader, term, last, may_be_harmless: what.is_some(), is_evident });
     }
 
     /// Returns the leader, its term and the node's last entry if the fault may happen now: only the end of the log
@@ -116,12 +120,16 @@ impl Supervisor {
 
     /// Checks whether the node or its leader noticed the loss.
     pub(super) fn see_lost_writes(&mut self) {
-        let Some(Lost { at, leader, term, last, may_be_harmless }) = self.lost_writes else { return };
+        let Some(Lost { at, leader, term, last, may_be_harmless, is_evident }) = self.lost_writes else { return };
         let number = self.nodes[at].machine.number;
         let Some(agent) = self.world.agent(number) else { return };
         let node = agent.node();
         let seen = node.monitor().observe();
         if node.monitor().silently_lost_entries() > 0 {
+            if is_evident && !self.nodes[at].machine.disk.fired().contains_key(FaultKind::ReadError.name()) {
+                let what = format!("node {number} could vote without its synced entry {last} until a leader told it");
+                return self.world.complain("recovery", what);
+            }
             self.world.fired("lost_writes_noticed");
         } else if node.monitor().is_tail_lost() || node.monitor().repaired().is_some() {
             self.world.fired("end_repaired");
@@ -145,9 +153,19 @@ fn files(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
     disk.paths().into_iter().filter_map(bytes).collect()
 }
 
+/// Makes the file `synced_to` durable, as the kernel does after a while, and returns its index.
+fn keep_synced_to(disk: &SimDisk) -> Option<u64> {
+    let path = Path::new(GROUP_DIR).join(SYNCED_TO);
+    // A power loss could still remove a name that is not durable.
+    let bytes = disk.durable_bytes(&path).and(disk.cached_bytes(&path))?;
+    disk.tamper(&path, bytes.clone());
+    Some(u64::from_le_bytes(seedlog_log::atomic_file::decode(None, &bytes).ok()?.try_into().ok()?))
+}
+
 fn is_of_the_log(path: &Path) -> bool {
     ["state", "index", "store", "closed"].iter().any(|extension| path.extension().is_some_and(|it| it == *extension))
         && is_store(&path.with_extension("store"), Path::new(GROUP_DIR))
+        || path.ends_with(SYNCED_TO)
 }
 
 /// Whether only the log's files have changed: the node has not voted or trimmed meanwhile.
