@@ -86,6 +86,7 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<Vec<Frame>, ReadError> {
         let (mut out, mut bytes, partition) = (Vec::new(), 0, location.partition);
+        let mut segment_end = None;
         while offset < end_offset {
             let (mut frames, first) = match location.relocated(offset) {
                 Some(extents) => {
@@ -94,11 +95,18 @@ impl Reader {
                     let first = frames.next();
                     (Source::Relocated(frames), first)
                 }
-                None => self.find(partition, offset, |segment, row| {
-                    let (segment, chunk) = (segment.clone(), Chunk::default());
-                    let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
-                    Ok(frames.next(self, offset)?.map(|first| (Source::InPlace(frames), Some(first))))
-                })?,
+                None => {
+                    let read = |segment: &Arc<Segment>, row| {
+                        let (segment, chunk) = (segment.clone(), Chunk::default());
+                        let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
+                        Ok(frames.next(self, offset)?.map(|first| (Source::InPlace(frames), Some(first))))
+                    };
+                    let guess = segment_end.take().and_then(|index| self.row_in_segment_at(index, partition, offset));
+                    match guess.and_then(|(segment, row)| read(&segment, row).ok()?) {
+                        Some(found) => found,
+                        None => self.find(partition, offset, read)?,
+                    }
+                }
             };
             let mut next = first;
             while let Some(frame) = next {
@@ -118,8 +126,18 @@ impl Reader {
                     Source::InPlace(frames) => frames.next(self, offset)?,
                 };
             }
+            if let Source::InPlace(frames) = frames {
+                segment_end = Some(frames.segment.next_index());
+            }
         }
         Ok(out)
+    }
+
+    /// The probable row of a record in the segment with the entry `index`. A read that continues in the next segment
+    /// needs no offset table. With thousands of partitions, the cache has few tables, and each takes milliseconds to load.
+    fn row_in_segment_at(&self, index: u64, partition: PartitionId, offset: u64) -> Option<(Arc<Segment>, u32)> {
+        let segment = self.segments.find(|segment| segment.first_index <= index).ok()??;
+        row_of(&segment, partition, offset).map(|row| (segment, row))
     }
 
     /// The first of the partition's `offsets` whose record was appended at or after `time_ms` (milliseconds since 1970),
