@@ -5,6 +5,7 @@ use bytes::Bytes;
 use seedlog_log::{
     Append, Checkpoint, Command, Config, Kind, Need, Opened, PartitionState, ProducerSequence, TopicChange,
 };
+use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 
 const THIN: u32 = 1;
@@ -53,6 +54,16 @@ fn a_row_with_a_wrong_partition_or_offset_neither_hides_a_record_nor_gives_anoth
         let read = log.reader.values(THIN, 0, 4, 9, usize::MAX).unwrap();
         assert_eq!(read.iter().map(|it| &it.bytes).collect::<Vec<_>>(), ["02", "07", "35", "36"], "{row} {field}");
     }
+}
+
+#[test]
+fn a_read_that_continues_in_the_next_segment_reads_no_state_file() {
+    let (disk, _) = two_topics();
+    let log = reopen(&disk, &config()).unwrap();
+    log.reader.values(0, 0, 1, 1, usize::MAX).unwrap();
+    disk.inject(Fault { kind: FaultKind::ReadError, path_suffix: Some(".state".into()), skip: 0, times: 1 });
+    assert_eq!(log.reader.values(0, 0, 56, 56, usize::MAX).unwrap().len(), 56);
+    assert_eq!(disk.fired().get(FaultKind::ReadError.name()), None);
 }
 
 #[test]
