@@ -260,6 +260,7 @@ impl Site {
 
         let mut serves = !world.complained() && supervisor.heal(CONVERGE).await;
         if serves {
+            supervisor.machines().for_each(|machine| workload::read_repaired(world, machine.number, machine.id));
             supervisor.settle(Duration::from_millis(1_500)).await;
             if let Some(power_seed) = plan.last_power_seed {
                 serves = supervisor.last_power_loss(power_seed, CONVERGE).await;

@@ -120,8 +120,9 @@ fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let (hidden_ms, again_ms) = (rng.random_range(300..600), Some(rng.random_range(500..1_000)));
     plan.then(Target::Leader, Fault::LostEnd { hidden_ms, away_ms: 4_500, down_ms, again_ms, seed }, 8_000);
     plan.then(Target::Leader, Fault::Misled { for_ms: 5_000, alone_ms: 2_000, down_ms }, 7_000);
-    for (what, live) in [(Damage::Unreadable, false), (Damage::Rot, true)] {
-        plan.then(plan.any_node(rng), Fault::Damage { what, stores: 8, seed: rng.random(), down_ms, live }, 2_500);
+    // The running node has only some of its segments open, and the damage must hit a record in one of them.
+    for (what, stores, live) in [(Damage::Unreadable, 8, false), (Damage::Rot, 32, true)] {
+        plan.then(plan.any_node(rng), Fault::Damage { what, stores, seed: rng.random(), down_ms, live }, 2_500);
     }
 }
 

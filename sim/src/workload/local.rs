@@ -3,6 +3,7 @@
 use super::admin::noted;
 use super::*;
 use crate::world::partition;
+use seedlog_raft::ReadError;
 use seedlog_runtime::clock;
 use std::ops::Range;
 
@@ -54,4 +55,30 @@ pub async fn read_and_trim(world: World, number: u32, machine: NodeId, place: Pl
     let _ =
         node.spawn(reader::read_some(bound(client, place), world.clone(), ON_THE_SPOT, place, records.clone())).await;
     trim(world, number, machine, place, records.end).await;
+}
+
+/// Reads all records of a node that has repaired a segment since its start. No fault may be left. The reads at the end
+/// of a run are not enough: they mostly follow a restart, which opens all files again.
+pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
+    let (Some(agent), Some(node)) = (world.agent(number), Handle::current().get_node(machine)) else { return };
+    if agent.node().monitor().live_repairs().segments == 0 {
+        return;
+    }
+    for partition in world.living().into_iter().filter_map(|place| partition(&agent, place)) {
+        let world = world.clone();
+        drop(node.spawn(async move {
+            let (mut offset, end) = partition.range();
+            while offset < end {
+                match partition.read(offset, 256, 1 << 20).await {
+                    Ok(read) => offset += seedlog_log::values(&read, offset).len() as u64,
+                    Err(ReadError::Log(error)) if error.index_at().is_some() => {
+                        let what = format!("node {number} cannot read its log after a repair: {error}");
+                        return world.complain("recovery", what);
+                    }
+                    // The other clients still trim and delete.
+                    Err(_) => return,
+                }
+            }
+        }));
+    }
 }

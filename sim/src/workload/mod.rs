@@ -34,7 +34,7 @@ mod upgrader;
 mod window;
 
 #[cfg(madsim)]
-pub use local::{produce_there, read_and_trim, trim};
+pub use local::{produce_there, read_and_trim, read_repaired, trim};
 #[cfg(not(madsim))]
 pub use reader::read_copy;
 #[cfg(madsim)]
