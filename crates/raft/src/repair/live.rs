@@ -82,6 +82,11 @@ impl Job {
     fn is_unreadable(&self) -> bool {
         self.in_vain >= 2 || self.unopened >= 10
     }
+
+    /// The worker still examines the segment during a pause: the disk may work again, and reads wait for this job.
+    fn is_paused(&self) -> bool {
+        self.is_unreadable() && self.repaired_at.is_some_and(|at| at.elapsed() < UNREADABLE_PAUSE)
+    }
 }
 
 enum Attempt {
@@ -162,9 +167,6 @@ impl RepairWorker {
 
     async fn attempt(&mut self, job: &mut Job, state: &SharedState) -> Attempt {
         let (repairer, index) = (self.parts.repairer.clone(), job.index);
-        if job.is_unreadable() && job.repaired_at.is_some_and(|at| at.elapsed() < UNREADABLE_PAUSE) {
-            return Attempt::Retry(job.last_message.clone());
-        }
         let examined = blocking(move || repairer.examine(index)).await;
         // A single node stays ready, because its clients have no other node for their writes.
         job.unopened =
@@ -178,6 +180,7 @@ impl RepairWorker {
             },
             // A read failed once, or the reader has an old file open. The writer opens the files again.
             Ok(Examined::Sound(same)) => self.adopt(same).await,
+            Ok(Examined::Damaged(_)) if job.is_paused() => Attempt::Retry(job.last_message.clone()),
             Ok(Examined::Damaged(damaged)) => {
                 let end = damaged.end();
                 if index < end {
