@@ -389,8 +389,15 @@ impl Clients {
     /// meanwhile. Returns the outcome, and whether the record woke the reader.
     pub async fn produce_alone(&self, plan: &Plan, world: &World) -> (Outcome, bool) {
         let place = world.busy().expect("all topics exist in the end");
-        let waiting = self.admin.spawn(reader::wait_at_the_end(Caller::new(plan, ADMIN).at(place), world.clone()));
-        // The reader must be waiting before the record arrives.
+        let mut caller = Caller::new(plan, ADMIN).at(place);
+        // With `Start::Latest`, a slow node would find the end after the record.
+        let described = self.admin.spawn(async move {
+            let topic = caller.insist(|client| async move { client.info().await }).await;
+            (caller, topic.partitions[place.partition as usize].next_offset)
+        });
+        let (caller, end) = described.await.expect("a client does not panic");
+        let waiting = self.admin.spawn(reader::wait_at_the_end(caller, world.clone(), end));
+        // The reader is almost always waiting before the record arrives.
         madsim::time::sleep(Duration::from_millis(300)).await;
         (self.produce_one(plan, world, place).await, waiting.await.expect("a client does not panic"))
     }

@@ -8,8 +8,8 @@ use seedlog_client::{Fetch, Start};
 use seedlog_runtime::rng::keyed;
 
 /// Waits at the end of the log for a bounded time. Returns whether a record arrived.
-pub async fn wait_at_the_end(mut caller: Caller, world: World) -> bool {
-    let fetch = Fetch { start: Start::Latest, records_max: 1, bytes_max: 0, wait: Duration::from_secs(3) };
+pub async fn wait_at_the_end(mut caller: Caller, world: World, end: u64) -> bool {
+    let fetch = Fetch { start: Start::Offset(end), records_max: 1, bytes_max: 0, wait: Duration::from_secs(3) };
     let answer = caller.client().fetch(fetch).await;
     world.event(format!("reader: the wait at the end of the log returned {answer:?}"));
     if answer.is_ok() {
