@@ -156,10 +156,7 @@ impl RepairWorker {
             if damaged {
                 select! {
                     () = clock::sleep(self.parts.pause) => {}
-                    request = self.requests.recv() => match request {
-                        Some(request) => add_job(&mut jobs, request),
-                        None => return,
-                    },
+                    added = next_job(&mut self.requests, &mut jobs) => if added.is_none() { return },
                 }
             }
         }
@@ -367,6 +364,17 @@ impl RepairWorker {
     }
 }
 
+/// Waits for a report that begins a new job. Returns `None` if all senders are gone.
+///
+/// Other reports end no pause: each attempt reads a whole segment, and clients decide how many reports arrive.
+async fn next_job(requests: &mut mpsc::UnboundedReceiver<RepairRequest>, jobs: &mut Vec<Job>) -> Option<()> {
+    let known = jobs.len();
+    while jobs.len() == known {
+        add_job(jobs, requests.recv().await?);
+    }
+    Some(())
+}
+
 fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) {
     match jobs.iter_mut().find(|job| job.index == index || job.segment.contains(&index)) {
         Some(job) => {
@@ -381,6 +389,17 @@ fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt;
+
+    #[test]
+    fn only_the_report_of_another_segment_ends_a_pause() {
+        let (reports, mut requests) = mpsc::unbounded_channel();
+        let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
+        for (index, ends_the_pause) in [(5, false), (9, false), (10, true)] {
+            reports.send(RepairRequest { index, answer: oneshot::channel().0 }).unwrap();
+            assert_eq!(next_job(&mut requests, &mut jobs).now_or_never().is_some(), ends_the_pause, "entry {index}");
+        }
+    }
 
     #[test]
     fn the_reports_of_one_segment_share_a_job_that_forgets_readers_who_have_gone() {
