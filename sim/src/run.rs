@@ -5,7 +5,7 @@ use crate::access;
 use crate::checks::gossip::{self, Nonces, Views};
 use crate::checks::{self, space};
 use crate::histories::Place;
-use crate::history::{Copied, Outcome, Replica, Violation};
+use crate::history::{Copied, Outcome, Produce, Replica, Violation};
 use crate::links::configure;
 use crate::mirrored;
 use crate::plan::{Buggified, Fault, Plan};
@@ -478,19 +478,19 @@ async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
     const SILENCE: Duration = Duration::from_secs(1);
     clients.produce_elsewhere(plan, world).await;
     madsim::time::sleep(SILENCE).await;
-    let called = now_ns();
     let (alone, woken) = clients.produce_alone(plan, world).await;
     // If the network loses messages, each of these steps may take long.
     if plan.network.loss_per_mille > 0 {
         return;
     }
-    let Outcome::Acked { at_ns, .. } = alone else {
-        return world.complain("liveness", format!("after heal, a single record was not acknowledged: {alone:?}"));
+    let Produce { called_ns, outcome, .. } = alone;
+    let Outcome::Acked { at_ns, .. } = outcome else {
+        return world.complain("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}"));
     };
-    if at_ns - called > SILENCE.as_nanos() as u64 {
+    if at_ns - called_ns > SILENCE.as_nanos() as u64 {
         world.complain(
             "liveness",
-            format!("after heal, a single record was acknowledged only after {} ns", at_ns - called),
+            format!("after heal, a single record was acknowledged only after {} ns", at_ns - called_ns),
         );
     }
     if !woken {

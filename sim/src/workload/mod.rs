@@ -386,8 +386,8 @@ impl Clients {
     }
 
     /// Produces a single record, so that no other call's sync can help it. A reader waits at the end of the partition
-    /// meanwhile. Returns the outcome, and whether the record woke the reader.
-    pub async fn produce_alone(&self, plan: &Plan, world: &World) -> (Outcome, bool) {
+    /// meanwhile. Returns the call, and whether the record woke the reader.
+    pub async fn produce_alone(&self, plan: &Plan, world: &World) -> (Produce, bool) {
         let place = world.busy().expect("all topics exist in the end");
         let mut caller = Caller::new(plan, ADMIN).at(place);
         // With `Start::Latest`, a slow node would find the end after the record.
@@ -402,12 +402,12 @@ impl Clients {
         (self.produce_one(plan, world, place).await, waiting.await.expect("a client does not panic"))
     }
 
-    async fn produce_one(&self, plan: &Plan, world: &World, place: Place) -> Outcome {
+    async fn produce_one(&self, plan: &Plan, world: &World, place: Place) -> Produce {
         let (call, record) = producer::single(world, place, 0, Produce { client: READER, ..Produce::default() });
         let mut caller = Caller::new(plan, READER).at(place);
         let producing = self.reader.spawn(async move { caller.client().produce(vec![record]).await });
         answered(world, READER, call, &producing.await.expect("the reader does not panic"));
-        world.lock().history[call].outcome.clone()
+        world.lock().history[call].clone()
     }
 
     /// Removes all fences and retentions, so that every client can produce and nothing more is trimmed.
