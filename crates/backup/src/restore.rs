@@ -11,6 +11,7 @@ use seedlog_log::{
     Checkpoint, Command, Config, Entry, EntryId, Kind, PartitionId, TopicChange, TopicInfo, WriteError, Writer,
 };
 use seedlog_runtime::blocking;
+use seedlog_runtime::clock::shown;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
 use std::collections::BTreeMap;
@@ -58,9 +59,7 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
     // The clocks of the cluster and of the backup's machine may differ, so the later one counts.
     let end_ms = chunks.last().map_or(0, |last| last.after.time_ms).max(finished.time_ms);
     if let Some(until) = until.as_ref().filter(|until| matches!(until, Until::Time(ms) if *ms > end_ms + 1)) {
-        return Err(
-            until.not_covered(format!("it ends at the time {end_ms} ms; leave out the time to restore all of it"))
-        );
+        return Err(until.not_covered(format!("it ends at {}; leave out the time to restore all of it", shown(end_ms))));
     }
     if let Some(until @ Until::Time(_)) = until.as_ref().filter(|_| end_ms > finished.time_ms + CLOCKS_APART_MS) {
         let ahead_ms = end_ms - finished.time_ms;

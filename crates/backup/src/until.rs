@@ -6,6 +6,7 @@ use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
 use seedlog_log::{Checkpoint, Command, Entry, Kind, Outcome, PartitionId, TopicInfo, Topics};
+use seedlog_runtime::clock::shown;
 use std::fmt;
 use std::sync::Arc;
 
@@ -62,24 +63,24 @@ impl Until {
     async fn find_time(&self, target: &Target, chunks: &[ChunkInfo], time_ms: u64) -> Result<(usize, Chunk), Error> {
         let Some(at) = chunks.iter().rposition(|chunk| chunk.before.time_ms < time_ms) else {
             let start_ms = chunks.first().map_or(0, |first| first.before.time_ms);
-            return Err(self.not_covered(format!("it begins at the time {start_ms} ms")));
+            return Err(self.not_covered(format!("it begins at {}", shown(start_ms))));
         };
         let end = chunks[at].after;
         if let Some(later) = chunks.get(at + 1).map(|later| later.before)
             && end.time_ms < time_ms
             && later.records > end.records
         {
-            let (lacking, from, to) = (later.records - end.records, end.time_ms, later.time_ms);
-            return Err(self.not_covered(format!("it lacks {lacking} records from between {from} ms and {to} ms")));
+            let (lacking, from, to) = (later.records - end.records, shown(end.time_ms), shown(later.time_ms));
+            return Err(self.not_covered(format!("it lacks {lacking} records from between {from} and {to}")));
         }
         let mut chunk = chunks[at].read(target).await?;
         if let Some(later) = chunks.get(at + 1).filter(|later| later.before.index > end.index)
             && end.time_ms + 1 < time_ms
             && hides_a_change(&chunk.after, &later.read(target).await?.before)
         {
-            let (from, to) = (end.time_ms, later.before.time_ms);
+            let (from, to) = (shown(end.time_ms), shown(later.before.time_ms));
             return Err(self.not_covered(format!(
-                "it lacks changes of topics or groups from between {from} ms and {to} ms; --until-offset restores the \
+                "it lacks changes of topics or groups from between {from} and {to}; --until-offset restores the \
                  records without them"
             )));
         }
@@ -141,7 +142,7 @@ impl fmt::Display for Until {
                 write!(f, "before offset {offset} in partition {partition} of {topic:?}")
             }
             Until::Deletion(name) => write!(f, "before the deletion of {name:?}"),
-            Until::Time(time_ms) => write!(f, "before the time {time_ms} ms"),
+            Until::Time(time_ms) => write!(f, "before {}", shown(*time_ms)),
         }
     }
 }
@@ -200,7 +201,10 @@ fn cut(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<()
     } else if chunk.after.state.topics.partition(id).is_some_and(|partition| partition.first_offset == last.end) {
         Err(format!("a mirror skipped the offsets {last:?}"))
     } else if last.end > offset {
-        Err(format!("the records {last:?} are one batch, which is restored whole or not at all"))
+        Err(format!(
+            "the records {last:?} are one batch, which is restored whole or not at all; offset {} includes it",
+            last.end
+        ))
     } else {
         Ok(())
     }

@@ -3,6 +3,8 @@
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use std::str::FromStr;
 
+pub use seedlog_runtime::clock::shown;
+
 /// A point in time, absolute or relative to now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
@@ -82,11 +84,6 @@ impl std::fmt::Display for Age {
             None => write!(f, "{}ms", self.0),
         }
     }
-}
-
-/// Prints a time as a date, or as a number if the time is out of range for a date.
-pub fn shown(since_1970_ms: i64) -> String {
-    Timestamp::from_millisecond(since_1970_ms).map_or_else(|_| format!("{since_1970_ms} ms"), |at| at.to_string())
 }
 
 #[cfg(test)]

@@ -279,9 +279,10 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     fs::create_dir_all(scratch.path("all/lost+found")).unwrap();
     assert_eq!(restored("--until-offset", "6", "all"), (0, 6), "the trim came after the last record");
     assert_eq!(restored("--until-offset", "3", "one"), (0, 3));
-    for (until, why) in
-        [("--until-offset=5", "the records 3..6 are one batch"), ("--until-time=@1", "would have no records")]
-    {
+    for (until, why) in [
+        ("--until-offset=5", "3..6 are one batch, which is restored whole or not at all; offset 6"),
+        ("--until-time=@1", "would have no records"),
+    ] {
         let stderr = refused(&["backup", "restore", &target, &scratch.path("never"), until]);
         assert!(stderr.contains(why) && !Path::new(&scratch.path("never")).exists(), "{stderr}");
     }
@@ -290,7 +291,7 @@ fn a_restore_ends_before_an_offset_or_a_time() {
     assert!(beyond.contains("it ends at offset 6"), "{beyond}");
     let later =
         refused(&["backup", "restore", &target, &scratch.path("never"), "--until-time", "2100-01-01T00:00:00Z"]);
-    assert!(later.contains("it ends at the time"), "{later}");
+    assert!(later.contains("before 2100-01-01T00:00:00Z: it ends at 20"), "{later}");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Says in words why a handshake failed.
 
 use super::files::provider;
-use jiff::Timestamp;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, RootCertStore};
@@ -103,6 +102,5 @@ fn of_alert(alert: AlertDescription) -> String {
 }
 
 fn moment(time: &UnixTime) -> String {
-    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-    Timestamp::from_second(seconds).map_or_else(|_| format!("{seconds} s after 1970"), |moment| moment.to_string())
+    crate::clock::shown(time.as_secs().saturating_mul(1000))
 }
