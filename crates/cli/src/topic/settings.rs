@@ -190,7 +190,8 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
         return None;
     }
     let now = if topic.cleanup_policy == show::KEEPS_ALL { Retention::default() } else { stored };
-    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max } else { counted_ms + UNCOUNTED_MS_MAX };
+    let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
+    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max.min(log_age_ms) } else { log_age_ms };
     let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));
     let by_age = shorter.map(|ms| format!("the records older than {} (at most {all})", Age(ms)));
     // The leader trims at the ends of segments, and leaves at least half of the limit.
@@ -234,5 +235,17 @@ mod tests {
                 .is_some()
         };
         assert_eq!([asks(1_000, 0), asks(600_000, 0), asks(600_000, 600_000)], [true, false, true]);
+    }
+
+    #[test]
+    fn a_shorter_age_limit_asks_only_if_the_log_may_be_so_old() {
+        let partitions = vec![seedlog_client::Partition { next_offset: 1, ..Default::default() }];
+        let retention = Some(Retention { age_ms_max: 900_000, ..Retention::default() });
+        let topic = Topic { partitions, retention, ..Topic::default() };
+        let change = TopicChange { age_ms_max: Some(600_000), ..Default::default() };
+        assert_eq!(
+            [0, 600_000].map(|counted_ms| deleted_at_once(&topic, &change, counted_ms).is_some()),
+            [false, true]
+        );
     }
 }

@@ -152,7 +152,7 @@ fn on_a_terminal_commands_say_what_they_read_and_ask_before_they_delete() {
     must(&["topic", "set", "default", "--max-age", "7d", "--addr", &node.rpc], b"");
     for (args, question) in [
         (&["topic", "trim", "default", "1"][..], "delete 1 of the "),
-        (&["topic", "set", "default", "--max-age", "1h"], "delete the records older than 1h (at most "),
+        (&["topic", "set", "default", "--max-age", "1m"], "delete the records older than 1m (at most "),
         (&["topic", "set", "default", "--max-bytes", "1"], "delete the oldest records, up to about "),
     ] {
         let (code, shown) = typed(args, "n\n");
