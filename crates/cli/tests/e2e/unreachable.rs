@@ -23,7 +23,8 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
     let backup = run(&["backup", "create", dir.path().join("backup").to_str().unwrap(), "--addr", &removed.rpc], b"");
     assert!(!backup.status.success() && text(&backup.stderr).contains("removed from the cluster"), "{backup:?}");
     let read = run(&["consume", "--timeout", "4s", "--addr", &removed.rpc], b"");
-    assert!(!read.status.success() && text(&read.stderr).contains("removed from the cluster"), "{read:?}");
+    let error = text(&read.stderr).lines().last().map(str::to_owned).unwrap_or_default();
+    assert!(!read.status.success() && error.contains("removed from the cluster"), "{read:?}");
 }
 
 #[test]
