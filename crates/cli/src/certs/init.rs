@@ -91,6 +91,14 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     ];
     written.extend(others.into_iter().filter(|file| !files::is_there(&file.path)));
     files::create_dir(dir)?;
+    let is_replaced = files::is_there(&written[0].path);
     files::write(&written, *force)?;
+    if is_replaced {
+        eprintln!(
+            "seedlog: the authority is new. Nodes that load it refuse all certificates of the old one; renew each other \
+             certificate with `seedlog certs issue {} NAME --force`",
+            dir.display()
+        );
+    }
     Ok(written.into_iter().map(|file| file.path).collect())
 }

@@ -138,7 +138,11 @@ fn nothing_is_overwritten_without_force() {
     let after = files(&certs);
     assert_eq!(after["web-key.pem"].0, 0o600, "a new key does not inherit the permissions of the old file");
     assert!(after["web-key.pem"].1 != before["web-key.pem"].1 && after["ca.pem"] == before["ca.pem"]);
-    must_certs(dir.path(), &["init", "certs", "--force"]);
+    let replaced = self::certs(dir.path(), &["init", "certs", "--force"]);
+    assert!(
+        replaced.status.success() && text(&replaced.stderr).contains("renew each other certificate"),
+        "{replaced:?}"
+    );
     assert_ne!(files(&certs)["ca.pem"], before["ca.pem"]);
 }
 
