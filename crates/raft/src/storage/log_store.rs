@@ -123,7 +123,7 @@ impl LogStore {
 
     /// Returns entries from the start of `range` on: at least one if the log has any in the range, and no more than fit
     /// into `bytes_max` bytes of a message.
-    pub async fn log_entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    pub async fn log_entries(&self, mut range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut repairs = 0;
         loop {
             let View { disk, mut memory, epoch } = self.shared.recent().view(range.clone(), bytes_max);
@@ -140,14 +140,10 @@ impl LogStore {
             }
             let mut entries = match read {
                 Ok(entries) => entries,
-                Err(ReadError::Purged { first_index, .. }) if first_index <= range.end => {
-                    // The entries were purged after the view above. The recent entries already show this.
-                    if self.shared.recent().view(range.clone(), 0).disk.start >= first_index {
-                        continue;
-                    }
-                    return Err(io::Error::other(format!(
-                        "the entries before {first_index} are missing and were not purged"
-                    )));
+                // A purge or a snapshot has overtaken this read, perhaps beyond the end of its range.
+                Err(ReadError::Purged { first_index, .. }) if first_index > disk.start => {
+                    range.start = first_index;
+                    continue;
                 }
                 Err(error) => {
                     self.wait_for_repair(&error, &mut repairs).await.map_err(|_| io::Error::other(error))?;

@@ -173,6 +173,20 @@ async fn purged_entries_are_left_out_of_a_read_without_an_error() {
 }
 
 #[tokio::test]
+async fn a_read_that_a_purge_overtakes_leaves_the_entries_out_without_an_error() {
+    let (mut store, _state_machine) = open(&SimDisk::new(1));
+    append(&mut store, (0..40).map(|index| records(1, index))).await;
+    // Only the disk knows of this purge, as for a read that has looked at the recent entries before it.
+    store.queue.send(Request::Purge { upto: 30 }).unwrap();
+    store.freed(4).await;
+    let first = store.reader().first_index();
+    for end in [2, first, first + 2] {
+        assert!(store.limited_get_log_entries(0, end).await.unwrap().is_empty(), "0..{end}");
+    }
+    assert_eq!(store.log_entries(0..first + 1, 1 << 20).await.unwrap()[0].id.index, first);
+}
+
+#[tokio::test]
 async fn entries_after_a_snapshot_wait_until_it_is_installed() {
     let disk = SimDisk::new(1);
     let (mut store, mut state_machine) = open(&disk);
