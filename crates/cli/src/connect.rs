@@ -169,13 +169,13 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
     let cluster = Cluster::connect_with(&servers.addr, options)?;
     let ready_in_time = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_WAIT_MAX) };
     let deadline = clock::now() + ready_in_time;
-    let not_ready = own_of(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
-    let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
     if ready_in_time > SILENT_WAIT_MAX && cluster.ready(SILENT_WAIT_MAX).await.is_err() {
+        let not_ready = own_of(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
+        let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
         tracing::warn!("the command waits until a node names the leader{why}");
     }
     let ready = cluster.ready(deadline - clock::now()).await;
-    ready.map_err(|error| Failure::new(format!("{}: {error}{why}", servers.shown())))?;
+    ready.map_err(|error| Failure::call(&servers.shown(), error))?;
     Ok((cluster, call_timeout))
 }
 

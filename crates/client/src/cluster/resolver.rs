@@ -4,6 +4,7 @@
 use super::health::Health;
 use super::options::{ClusterOptions, REQUESTS_MAX};
 use super::view::View;
+use crate::GetServersResponse;
 use crate::client::Client;
 use crate::error::Error;
 use crate::options::Options;
@@ -275,7 +276,7 @@ impl Shared {
                 Err(bad) => return (address, Err(bad.to_string())),
             };
             let reported = match answer {
-                Ok(Ok(answer)) => Ok(View::of_servers(&answer.servers)),
+                Ok(Ok(answer)) => Ok(View::of_servers(&answer.servers).ok_or_else(|| no_leader(&address, &answer))),
                 Ok(Err(error)) => Err(format!("{address}: {error}")),
                 Err(elapsed) => Err(format!("{address}: no answer within {:?}", elapsed.after)),
             };
@@ -285,14 +286,14 @@ impl Shared {
         while let Some((address, reported)) = asked.next().await {
             match reported {
                 // The address keeps its recent failures: this answer does not show that other calls succeed.
-                Ok(Some(reported)) => {
+                Ok(Ok(reported)) => {
                     let admitted = self.known().admit(&address, &reported);
                     if admitted.is_ok() {
                         self.view.send_if_modified(|view| view.learn(reported));
                     }
                     self.known().trouble = admitted.err();
                 }
-                Ok(None) => self.known().trouble = Some(format!("{address} knows no leader")),
+                Ok(Err(trouble)) => self.known().trouble = Some(trouble),
                 Err(trouble) => {
                     self.failed(&address);
                     self.known().trouble = Some(trouble);
@@ -313,6 +314,13 @@ impl Shared {
         }
         if resolved.is_empty() { self.known().resolved.clone() } else { resolved }
     }
+}
+
+/// Says why a node has named no leader. Only the answering node has a reason, also among the non-members.
+fn no_leader(address: &str, answer: &GetServersResponse) -> String {
+    let own = answer.servers.iter().chain(&answer.non_members).find(|server| !server.not_ready.is_empty());
+    let why = own.map(|own| format!(", and is not ready: {}", own.not_ready)).unwrap_or_default();
+    format!("{address} knows no leader{why}")
 }
 
 async fn ask_on(shared: Arc<Shared>) {
