@@ -8,6 +8,12 @@ pub enum StartError {
     Open(#[from] OpenError),
     #[error("invalid configuration: {0}")]
     Config(String),
+    #[error(
+        "this is a copy of the data directory of the node that runs at {rpc_addr}: the cluster would take both for one \
+         node, and could lose records. Delete the copy to join as a new node. To begin another cluster with these \
+         records, restore a backup of the running one"
+    )]
+    Copied { rpc_addr: String },
     #[error("Raft did not start: {0}")]
     Raft(String),
 }

@@ -22,3 +22,24 @@ fn a_process_on_a_copied_directory_stops_and_the_original_node_goes_on() {
     assert!(stderr.contains("uses a copy of this data directory") && stderr.contains(&gossip), "{stderr}");
     must(&["produce", "--addr", &node.rpc], b"a\n");
 }
+
+#[test]
+fn a_copy_at_another_address_starts_only_if_its_original_has_stopped() {
+    let dir = tempfile::tempdir().unwrap();
+    let [original, copy] = ["original", "copy"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
+    let port = free_ports().0.to_string();
+    let start = || Node::agent(&["--data-dir", &original, "--bootstrap", "--rpc-port", &port], &[]);
+    assert_eq!(start().terminate(), Some(0));
+    assert!(Command::new("cp").args(["-r", &original, &copy]).status().unwrap().success());
+
+    // No gossip connects the two.
+    let mut node = start();
+    let second = ["agent", "--data-dir", &copy, "--bind-addr", "127.0.0.1:0", "--rpc-port", "0", "--http-addr", "none"];
+    let refused = run(&second, b"");
+    let wanted = format!("a copy of the data directory of the node that runs at {}", node.rpc);
+    assert!(refused.status.code() == Some(1) && text(&refused.stderr).contains(&wanted), "{refused:?}");
+
+    assert_eq!(node.terminate(), Some(0));
+    let moved = Node::agent(&["--data-dir", &copy], &[]);
+    must(&["produce", "--addr", &moved.rpc], b"a\n");
+}

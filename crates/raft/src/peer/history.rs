@@ -2,6 +2,9 @@
 //!
 //! Raft rules this out, unless a disk has lost synced entries and its node has voted afterwards. openraft would take the
 //! follower's committed entries for the leader's, and the two nodes would serve different records at the same offsets.
+//!
+//! The check compares only ids. It misses two histories with the same terms, which copies of a majority's data
+//! directories can write (docs/membership.md).
 
 use crate::node::Node;
 use crate::types::{TypeConfig, entry_id};
