@@ -175,7 +175,9 @@ async fn purged_entries_are_left_out_of_a_read_without_an_error() {
 #[tokio::test]
 async fn a_read_that_a_purge_overtakes_leaves_the_entries_out_without_an_error() {
     let (mut store, _state_machine) = open(&SimDisk::new(1));
-    append(&mut store, (0..40).map(|index| records(1, index))).await;
+    for index in 0..40 {
+        append(&mut store, [records(1, index)]).await;
+    }
     // Only the disk knows of this purge, as for a read that has looked at the recent entries before it.
     store.queue.send(Request::Purge { upto: 30 }).unwrap();
     store.freed(4).await;
