@@ -31,7 +31,7 @@ use crate::storage::state_machine::{Raft, StateMachine};
 use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
-use crate::types::{self, Peer, TypeConfig, Vote};
+use crate::types::{self, Membership, Peer, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
 use seedlog_log::{Config, EntryId, Identity, Opened, SegmentRepairer};
@@ -102,10 +102,11 @@ impl Node {
         let network = Network { peers: peers.clone(), log: storage.log.shared().clone() };
         let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine).await;
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
-        refuse_a_copy(&raft, &config, owner).await?;
-        begin_elections(&raft, &peers, &config, &mut past, &tail_lost_file).await?;
+        let members = membership(&raft).await?;
+        refuse_a_copy(&members, &config, owner).await?;
+        begin_elections(&raft, &members, &peers, &config, &mut past, &tail_lost_file).await?;
         // A node that is the only voter waits for no heartbeat.
-        if !is_only_voter(&raft, config.node_id).await? {
+        if !membership(&raft).await?.voter_ids().eq([config.node_id]) {
             warn_of_a_slow_disk(&sync_latency);
         }
 
@@ -296,11 +297,8 @@ fn raft_config(config: &NodeConfig) -> Result<openraft::Config, StartError> {
 
 /// A copy of a node has the addresses of the original's peers, and would call them although no gossip connects it with
 /// them. So a node with a new address asks at the address in the membership whether the original still runs there.
-async fn refuse_a_copy(raft: &Raft, config: &NodeConfig, owner: Identity) -> Result<(), StartError> {
-    let added_at = move |state: &openraft::RaftState<TypeConfig>| {
-        Some(state.membership_state.effective().membership().get_node(&owner.node_id)?.rpc_addr.clone())
-    };
-    let added_at = raft.with_raft_state(added_at).await.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
+async fn refuse_a_copy(members: &Membership, config: &NodeConfig, owner: Identity) -> Result<(), StartError> {
+    let added_at = members.get_node(&owner.node_id).map(|me| me.rpc_addr.clone());
     let Some(rpc_addr) = added_at.filter(|added_at| *added_at != config.rpc_addr) else { return Ok(()) };
     let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.patience());
     // The earlier address may lead to this process. Unlike a ping, this call fails until a start has ended.
@@ -314,12 +312,13 @@ async fn refuse_a_copy(raft: &Raft, config: &NodeConfig, owner: Identity) -> Res
 /// `config.bootstrap` is set.
 async fn begin_elections(
     raft: &Raft,
+    members: &Membership,
     peers: &Peers,
     config: &NodeConfig,
     past: &mut Past,
     tail_lost_file: &TailLostFile,
 ) -> Result<(), StartError> {
-    let is_alone = is_only_voter(raft, config.node_id).await?;
+    let is_alone = members.voter_ids().eq([config.node_id]);
     if !past.is_tail_lost && is_alone && has_lost_its_voters(raft, config.node_id, past).await? {
         let tail_lost_file = tail_lost_file.clone();
         blocking(move || tail_lost_file.set()).await?;
@@ -373,10 +372,9 @@ fn warn_of_a_slow_disk(sync_latency: &SyncLatency) {
 }
 
 /// Reads openraft's state, because its metrics are still empty this early.
-async fn is_only_voter(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
-    let only =
-        move |state: &openraft::RaftState<TypeConfig>| state.membership_state.effective().voter_ids().eq([node_id]);
-    raft.with_raft_state(only).await.map_err(|fatal| StartError::Raft(fatal.to_string()))
+async fn membership(raft: &Raft) -> Result<Membership, StartError> {
+    let newest = |state: &openraft::RaftState<TypeConfig>| state.membership_state.effective().membership().clone();
+    raft.with_raft_state(newest).await.map_err(|fatal| StartError::Raft(fatal.to_string()))
 }
 
 /// Whether `node_id` was a voter in the committed membership, the one before the newest in the log. Then the node may
