@@ -29,6 +29,7 @@ mod append_time;
 mod backlog;
 mod backup;
 mod coordinator;
+mod copies;
 mod disk_use;
 mod error;
 mod found;

@@ -2,13 +2,13 @@
 
 use crate::backlog::Backlog;
 use crate::coordinator;
+use crate::copies;
 use crate::error::StartError;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
 use crate::node::{Group, Node, reason_of};
-use crate::peer::addresses::Addresses;
 use crate::peer::{Forwarder, Network, Peers};
 use crate::process::Process;
 use crate::ready;
@@ -103,7 +103,7 @@ impl Node {
         let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine).await;
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
         let members = membership(&raft).await?;
-        refuse_a_copy(&members, &config, owner).await?;
+        copies::refuse(opener.disk.clone(), &group_dir, &members, &config).await?;
         begin_elections(&raft, &members, &peers, &config, &mut past, &tail_lost_file).await?;
         // A node that is the only voter waits for no heartbeat.
         if !membership(&raft).await?.voter_ids().eq([config.node_id]) {
@@ -293,19 +293,6 @@ fn raft_config(config: &NodeConfig) -> Result<openraft::Config, StartError> {
     // `start_in_context` allows elections as soon as it knows whether the log has lost its end.
     raft_config.enable_elect = false;
     Ok(raft_config)
-}
-
-/// A copy of a node has the addresses of the original's peers, and would call them although no gossip connects it with
-/// them. So a node with a new address asks at the address in the membership whether the original still runs there.
-async fn refuse_a_copy(members: &Membership, config: &NodeConfig, owner: Identity) -> Result<(), StartError> {
-    let added_at = members.get_node(&owner.node_id).map(|me| me.rpc_addr.clone());
-    let Some(rpc_addr) = added_at.filter(|added_at| *added_at != config.rpc_addr) else { return Ok(()) };
-    let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.patience());
-    // The earlier address may lead to this process. Unlike a ping, this call fails until a start has ended.
-    match peers.free_record_bytes(owner.node_id, &rpc_addr).await {
-        Ok(_) => Err(StartError::Copied { rpc_addr }),
-        Err(_) => Ok(()),
-    }
 }
 
 /// Allows elections, unless the log has lost its end. Begins a new cluster if the node has no past and

@@ -25,21 +25,26 @@ fn a_process_on_a_copied_directory_stops_and_the_original_node_goes_on() {
 
 #[test]
 fn a_copy_at_another_address_starts_only_if_its_original_has_stopped() {
-    let dir = tempfile::tempdir().unwrap();
-    let [original, copy] = ["original", "copy"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
-    let port = free_ports().0.to_string();
-    let start = || Node::agent(&["--data-dir", &original, "--bootstrap", "--rpc-port", &port], &[]);
-    assert_eq!(start().terminate(), Some(0));
-    assert!(Command::new("cp").args(["-r", &original, &copy]).status().unwrap().success());
+    for has_moved in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let [original, copy] = ["original", "copy"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
+        let start = |port: &str| Node::agent(&["--data-dir", &original, "--bootstrap", "--rpc-port", port], &[]);
+        if has_moved {
+            assert_eq!(start("0").terminate(), Some(0));
+        }
+        let port = free_ports().0.to_string();
+        assert_eq!(start(&port).terminate(), Some(0));
+        assert!(Command::new("cp").args(["-r", &original, &copy]).status().unwrap().success());
 
-    // No gossip connects the two.
-    let mut node = start();
-    let second = ["agent", "--data-dir", &copy, "--bind-addr", "127.0.0.1:0", "--rpc-port", "0", "--http-addr", "none"];
-    let refused = run(&second, b"");
-    let wanted = format!("a copy of the data directory of the node that runs at {}", node.rpc);
-    assert!(refused.status.code() == Some(1) && text(&refused.stderr).contains(&wanted), "{refused:?}");
+        // No gossip connects the two.
+        let mut node = start(&port);
+        let second = ["agent", "--data-dir", &copy, "--bind-addr", "127.0.0.1:0"];
+        let refused = run(&[&second[..], &["--rpc-port", "0", "--http-addr", "none"]].concat(), b"");
+        let wanted = format!("a copy of the data directory of the node that runs at {}", node.rpc);
+        assert!(refused.status.code() == Some(1) && text(&refused.stderr).contains(&wanted), "{refused:?}");
 
-    assert_eq!(node.terminate(), Some(0));
-    let moved = Node::agent(&["--data-dir", &copy], &[]);
-    must(&["produce", "--addr", &moved.rpc], b"a\n");
+        assert_eq!(node.terminate(), Some(0));
+        let moved = Node::agent(&["--data-dir", &copy], &[]);
+        must(&["produce", "--addr", &moved.rpc], b"a\n");
+    }
 }

@@ -1,0 +1,55 @@
+//! Refuses to start on a copy of a running node's data directory.
+//!
+//! A copy has the addresses of the original's peers, and would call them although no gossip connects it with them. So a
+//! node with a new address first asks at its earlier addresses whether the original still runs there. The check cannot
+//! tell a copy from a node that has moved while the original is down or out of reach.
+
+use crate::error::StartError;
+use crate::peer::Peers;
+use crate::peer::addresses::Addresses;
+use crate::settings::NodeConfig;
+use crate::types::Membership;
+use seedlog_log::{Identity, atomic_file};
+use seedlog_runtime::blocking;
+use seedlog_runtime::disk::Disk;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The file `moved_to` has the node's last new address as text. The membership keeps the address with which it joined.
+const MAGIC: [u8; 8] = *b"SLMOVED1";
+
+/// Notes the node's address in `dir` if this address is new.
+///
+/// # Errors
+/// [`StartError::Copied`]. A file `moved_to` that cannot be read or written prevents no start, as on a full disk.
+pub async fn refuse(
+    disk: Arc<dyn Disk>,
+    dir: &Path,
+    members: &Membership,
+    config: &NodeConfig,
+) -> Result<(), StartError> {
+    let joined_at = members.get_node(&config.node_id).map(|me| me.rpc_addr.clone());
+    let Some(joined_at) = joined_at.filter(|joined_at| *joined_at != config.rpc_addr) else { return Ok(()) };
+    let path = dir.join("moved_to");
+    let read = {
+        let (disk, path) = (disk.clone(), path.clone());
+        blocking(move || atomic_file::read(&*disk, &path, MAGIC)).await
+    };
+    let moved_to = read.ok().flatten().map(|text| String::from_utf8_lossy(&text).into_owned());
+    if moved_to.as_ref() == Some(&config.rpc_addr) {
+        return Ok(());
+    }
+    let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
+    for rpc_addr in moved_to.into_iter().chain([joined_at]) {
+        let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.patience());
+        // An earlier address may lead to this process. Unlike a ping, this call fails until a start has ended.
+        if peers.free_record_bytes(owner.node_id, &rpc_addr).await.is_ok() {
+            return Err(StartError::Copied { rpc_addr });
+        }
+    }
+    let rpc_addr = config.rpc_addr.clone();
+    if let Err(error) = blocking(move || atomic_file::replace(&*disk, &path, MAGIC, rpc_addr.as_bytes())).await {
+        tracing::warn!(%error, "cannot note the new address of this node, so a copy of it would not find the original");
+    }
+    Ok(())
+}
