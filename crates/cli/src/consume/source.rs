@@ -14,7 +14,8 @@ use std::time::Duration;
 pub struct Source {
     tails: Tails,
     addr: String,
-    has_several_partitions: bool,
+    /// The topic has several partitions, or may get more. `--from` without `-p` would skip records of the others.
+    needs_partition: bool,
     /// For each partition that has returned a record, the offset after the last one.
     reached: BTreeMap<u32, u64>,
 }
@@ -63,10 +64,10 @@ impl Source {
                 ms => Start::Time(ms),
             },
         };
-        let has_several_partitions = topic.partitions.len() > 1;
-        let source = |tails| Source { tails, addr: addr.to_owned(), has_several_partitions, reached: BTreeMap::new() };
         // Only the topic `default` never gets more partitions.
-        if follow && partition.is_none() && topic.name != DEFAULT_TOPIC {
+        let needs_partition = topic.name != DEFAULT_TOPIC;
+        let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached: BTreeMap::new() };
+        if follow && partition.is_none() && needs_partition {
             let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
             for (number, partition) in chosen {
                 let offset = match start(partition) {
@@ -120,11 +121,10 @@ impl Source {
     /// Tells the user how to continue.
     fn failure(&self, TailError { partition, error }: TailError) -> Failure {
         let addr = &self.addr;
-        let flags =
-            |number: u32, offset: u64| match self.has_several_partitions || self.reached.keys().any(|it| *it > 0) {
-                true => format!("`-p {number} --from {offset}`"),
-                false => format!("`--from {offset}`"),
-            };
+        let flags = |number: u32, offset: u64| match self.needs_partition {
+            true => format!("`-p {number} --from {offset}`"),
+            false => format!("`--from {offset}`"),
+        };
         if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
             let trimmed = match error {
                 Error::Server(ApiError::OffsetOutOfRange { asked, .. }) if asked < kept.start => Some(asked),

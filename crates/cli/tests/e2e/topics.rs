@@ -49,13 +49,14 @@ fn a_reader_follows_all_partitions_also_later_ones_until_the_topic_is_deleted() 
 
 #[test]
 fn a_reader_that_waits_at_an_empty_partition_notices_records_that_were_trimmed_while_it_was_away() {
-    for (topic, flags) in [("default", ""), ("t", ""), ("t", " --from -1h")] {
+    for (topic, flags) in [("default", ""), ("t", ""), ("t", " --from -1h"), ("single", "")] {
         let (mut user, port) = (User::of(""), crate::cluster::free_ports().0.to_string());
         let data = user.path("data");
         let start = || Node::start_with(&["--data-dir", data.to_str().unwrap(), "--rpc-port", &port]);
         let node = start();
         user.addr.clone_from(&node.rpc);
         user.must("topic create t --partitions 2");
+        user.must("topic create single");
         user.must("produce -t t -p 1 -m other");
         let mut reader = follow(&user, &format!("consume -t {topic} --follow --timeout 2m{flags}"));
         let metrics = || crate::metrics::Metrics::of(&node.http).unwrap();
@@ -67,7 +68,10 @@ fn a_reader_that_waits_at_an_empty_partition_notices_records_that_were_trimmed_w
         user.must(&format!("topic trim {topic} 1 -p 0 --yes"));
         crate::cluster::signal("-CONT", &reader.child.id().to_string());
         assert_eq!(within(SOON, || reader.child.try_wait().unwrap()).code(), Some(1));
-        assert!(reader.log.read().contains("the records 0..1 were trimmed"), "{}", reader.log.read());
+        // A topic with one partition may have got more, which the reader has not seen yet.
+        let partition = if topic == "default" { "" } else { "-p 0 " };
+        let hint = format!("the records 0..1 were trimmed, and `{partition}--from 1` continues");
+        assert!(reader.log.read().contains(&hint), "{}", reader.log.read());
     }
 }
 
