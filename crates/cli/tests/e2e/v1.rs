@@ -105,7 +105,7 @@ fn a_produce_sent_again_happens_once_and_its_conditions_are_held() {
     assert_eq!((status, &old["reason"], &old["expected"]), (412, &json!("SEQUENCE_TOO_OLD"), &json!(2)));
     let described = get(&node, &format!("{DEFAULT}?producer_id={id}")).1;
     assert_eq!(described["producer"], json!([{"epoch": 0, "next_sequence": 2}]));
-    let (status, _, unknown) = refused(json!({"record": record, "producer_id": "7"}));
+    let (status, _, unknown) = refused(json!({"record": record, "producer_id": "7", "sequence": 0}));
     assert_eq!((status, &unknown["reason"], &unknown["id"]), (412, &json!("PRODUCER_FORGOTTEN"), &json!("7")));
 
     let (status, code, other) = refused(json!({"record": record, "expected_offset": 0}));

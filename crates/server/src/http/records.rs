@@ -33,7 +33,7 @@ struct ProduceIn {
     records: Optional<Vec<Object<RecordIn>>>,
     expected_offset: Optional<Whole<u64>>,
     producer_id: Optional<String>,
-    sequence: Whole<u32>,
+    sequence: Optional<Whole<u32>>,
     producer_epoch: Whole<u32>,
     partition: Optional<Whole<u32>>,
     fencing_token: Optional<Whole<u64>>,
@@ -215,12 +215,18 @@ pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
             (None, records.collect::<Result<_, _>>()?)
         }
     };
+    let producer_id = parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?;
+    // With a default of 0, the log would take a producer's second request for a repeat of its first.
+    if producer_id != 0 && parsed.sequence.0.is_none() {
+        let what = "is set without sequence: a producer counts its records in each partition from 0";
+        return Err(BadBody::Field { field: "producer_id".to_owned(), what }.into());
+    }
     Ok(ProduceRequest {
         record,
         records,
         expected_offset: parsed.expected_offset.number(),
-        producer_id: parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?,
-        sequence: parsed.sequence.0,
+        producer_id,
+        sequence: parsed.sequence.number().unwrap_or(0),
         producer_epoch: parsed.producer_epoch.0,
         partition: parsed.partition.number(),
         fencing_token: parsed.fencing_token.number(),
@@ -363,6 +369,7 @@ mod tests {
             (r#"{"records":{"value":""}}"#, "invalid type: map, expected a sequence"),
             (r#"{"record":{"value":""},"producer_id":"0"}"#, "producer_id is not an id from POST /v1/producers"),
             (r#"{"record":{"value":""},"producer_id":7}"#, "expected a string"),
+            (r#"{"record":{"value":""},"producer_id":"7"}"#, "producer_id is set without sequence"),
             (r#"{"records":[["aGk="]]}"#, "invalid type: sequence, expected an object"),
             (r#"{"record":{"value_text":"\ud800"}}"#, "at line 1, column"),
         ];
