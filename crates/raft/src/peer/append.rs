@@ -2,6 +2,7 @@
 //! space.
 
 use super::append_window::AppendWindow;
+use super::history;
 use crate::node::Node;
 use crate::produce::ENTRY_OVERHEAD_BYTES;
 use crate::storage::disk_space::{Full, Reservation};
@@ -91,13 +92,16 @@ fn accept(
                         Status::from(malformed)
                     });
                     let request = request.and_then(|request| match node.check_entries(&request.entries) {
-                        Ok(()) => super::history::check(&node, &request).map(|()| request),
+                        Ok(()) => history::check(&node, &request).map(|()| request),
                         Err(reason) => {
                             tracing::error!(leader = node.name_of(leader), "refused entries of the leader: {reason}");
                             Err(Status::failed_precondition(reason))
                         }
                     });
                     request.inspect(|request| {
+                        if history::is_of_an_earlier_term(&node, request) {
+                            return;
+                        }
                         let (contact, applied) =
                             (node.peers().contact(), node.progress().now().last.map(|it| it.index));
                         contact.note_leader(request.vote, missing, stuck, ahead_ms);

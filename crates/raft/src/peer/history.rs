@@ -19,7 +19,7 @@ pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> 
     let mut ids = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id)).map(entry_id);
     let Some(other) = ids.find(|id| exclude_each_other(*id, applied)) else { return Ok(()) };
     // An earlier leader can lack committed entries. openraft refuses its request.
-    if request.vote.leader_id.term < node.log_store().vote().map_or(0, |vote| vote.leader_id.term).max(applied.term) {
+    if is_of_an_earlier_term(node, request) {
         return Ok(());
     }
     let reason = format!(
@@ -29,6 +29,12 @@ pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> 
     );
     node.fail(&reason);
     Err(Status::failed_precondition(reason))
+}
+
+/// Whether this node knows a later term than the request's. Such a request says nothing about the cluster as it is now.
+pub(super) fn is_of_an_earlier_term(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    let voted = node.log_store().vote().map(|vote| vote.leader_id.term);
+    Some(request.vote.leader_id.term) < voted.max(node.progress().now().last.map(|applied| applied.term))
 }
 
 /// Whether no log can have both entries. The terms in a log never decrease.
