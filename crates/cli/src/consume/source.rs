@@ -7,7 +7,7 @@ use crate::topic;
 use seedlog_client::{
     ApiError, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
 };
-use seedlog_runtime::clock;
+use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -16,8 +16,10 @@ pub struct Source {
     addr: String,
     /// The topic has several partitions, or may get more. `--from` without `-p` would skip records of the others.
     needs_partition: bool,
-    /// For each partition that has returned a record, the offset after the last one.
+    /// For each partition that has returned a record, the offset after the last one. Before its first record, a
+    /// partition has its start here if this start was counted from the end.
     reached: BTreeMap<u32, u64>,
+    _warning: Option<Task<()>>,
 }
 
 enum Tails {
@@ -66,7 +68,18 @@ impl Source {
         };
         // Only the topic `default` never gets more partitions.
         let needs_partition = topic.name != DEFAULT_TOPIC;
-        let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached: BTreeMap::new() };
+        let counted = |&(number, partition): &(u32, &Partition)| match (from, start(partition)) {
+            (StartAt::Latest | StartAt::Last(_), Start::Offset(offset)) => Some((number, offset)),
+            _ => None,
+        };
+        let reached = chosen.iter().filter_map(counted).collect();
+        let _warning = match from {
+            StartAt::Offset(asked @ 1..) if follow => {
+                Some(Task::spawn(warn_of_wait(cluster.clone(), partition, asked)))
+            }
+            _ => None,
+        };
+        let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached, _warning };
         if follow && partition.is_none() && needs_partition {
             let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
             for (number, partition) in chosen {
@@ -89,10 +102,7 @@ impl Source {
             let (cluster, end) = (cluster.partition(number), partition.next_offset);
             let start = match start(partition) {
                 start if follow => start,
-                Start::Offset(asked) if asked > end => {
-                    let what = format!("offset {asked} is past the end of partition {number}, which is {end}");
-                    return Err(Failure::new(what));
-                }
+                Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
                 Start::Earliest => Start::Offset(partition.first_offset),
                 Start::Time(ms) => Start::Offset(first_since(&cluster, ms).await.map_err(failed)?.unwrap_or(end)),
                 start => start,
@@ -143,9 +153,26 @@ impl Source {
             return Failure::call(addr, error);
         }
         let flags: Vec<String> = self.reached.iter().map(|(number, offset)| flags(*number, *offset)).collect();
-        let flags = flags.join(" or ");
-        Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {flags} continues from here"))
+        let hint = match &flags[..] {
+            [only] => format!("{only} continues from here"),
+            all => format!("one command for each partition continues from here: {}", all.join(", ")),
+        };
+        Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {hint}"))
     }
+}
+
+/// Warns if a tail from `asked` on skips future records of `partition`, or without it of any partition. This runs beside
+/// the tail, because the question needs a leader and the tail may not.
+async fn warn_of_wait(cluster: Cluster, partition: Option<u32>, asked: u64) {
+    let Ok(topic) = cluster.info().await else { return };
+    let mut chosen = topic::numbered(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
+    if let Some((number, short)) = chosen.find(|(_, partition)| partition.next_offset < asked) {
+        tracing::warn!("{}; the command skips the records before it", past_the_end(asked, number, short.next_offset));
+    }
+}
+
+fn past_the_end(asked: u64, partition: u32, end: u64) -> String {
+    format!("offset {asked} is past the end of partition {partition}, which is {end}")
 }
 
 /// The offset of the first record appended at `since_ms` or later, if there is one.

@@ -49,14 +49,13 @@ fn a_reader_follows_all_partitions_also_later_ones_until_the_topic_is_deleted() 
 
 #[test]
 fn a_reader_that_waits_at_an_empty_partition_notices_records_that_were_trimmed_while_it_was_away() {
-    for (topic, flags) in [("default", ""), ("t", ""), ("t", " --from -1h"), ("single", "")] {
+    for (topic, flags) in [("default", ""), ("t", ""), ("t", " --from -1h")] {
         let (mut user, port) = (User::of(""), crate::cluster::free_ports().0.to_string());
         let data = user.path("data");
         let start = || Node::start_with(&["--data-dir", data.to_str().unwrap(), "--rpc-port", &port]);
         let node = start();
         user.addr.clone_from(&node.rpc);
         user.must("topic create t --partitions 2");
-        user.must("topic create single");
         user.must("produce -t t -p 1 -m other");
         let mut reader = follow(&user, &format!("consume -t {topic} --follow --timeout 2m{flags}"));
         let metrics = || crate::metrics::Metrics::of(&node.http).unwrap();
@@ -68,10 +67,38 @@ fn a_reader_that_waits_at_an_empty_partition_notices_records_that_were_trimmed_w
         user.must(&format!("topic trim {topic} 1 -p 0 --yes"));
         crate::cluster::signal("-CONT", &reader.child.id().to_string());
         assert_eq!(within(SOON, || reader.child.try_wait().unwrap()).code(), Some(1));
-        // A topic with one partition may have got more, which the reader has not seen yet.
         let partition = if topic == "default" { "" } else { "-p 0 " };
         let hint = format!("the records 0..1 were trimmed, and `{partition}--from 1` continues");
         assert!(reader.log.read().contains(&hint), "{}", reader.log.read());
+    }
+}
+
+#[test]
+fn a_reader_that_waits_says_what_it_skips_and_where_each_partition_continues() {
+    let mut node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create t --partitions 2");
+    user.must("produce -t t -p 1 -m a");
+    for (flags, short) in [("", "partition 0, which is 0"), (" -t t -p 1", "partition 1, which is 1")] {
+        let reader = follow(&user, &format!("consume --follow --from 5{flags}"));
+        within(SOON, || reader.log.read().contains(&format!("offset 5 is past the end of {short}")).then_some(()));
+    }
+    // This topic has one partition, but may get more.
+    user.must("topic create single");
+    user.must("produce -t single -m b");
+    let readers = [
+        ("-t t --from -1", "one command for each partition continues from here: `-p 0 --from 0`, `-p 1 --from 1`"),
+        ("-t single", "`-p 0 --from 1` continues from here"),
+    ];
+    let readers = readers.map(|(flags, hint)| {
+        let reader = follow(&user, &format!("consume --follow {flags}"));
+        followed(&user, 1);
+        (reader, hint)
+    });
+    assert_eq!(node.terminate(), Some(0));
+    for (mut reader, hint) in readers {
+        assert_eq!(within(SOON, || reader.child.try_wait().unwrap()).code(), Some(1));
+        assert!(reader.log.read().contains(hint), "{}", reader.log.read());
     }
 }
 
