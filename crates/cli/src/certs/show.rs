@@ -44,6 +44,9 @@ pub fn run(args: Show, format: Output) -> Exit {
     for file in &args.files {
         all.extend(certificates(file)?);
     }
+    if all.is_empty() {
+        return Err(Failure::new("the files have only keys: name a certificate, such as server.pem"));
+    }
     let text: String = all.iter().map(text).collect();
     output::result(format, &all, &text)
 }

@@ -173,6 +173,7 @@ fn each_error_names_the_file_or_the_value() {
     must_certs(at, &["init", "other"]);
     std::fs::write(at.join("file"), "no certificate").unwrap();
     refused(at, &["show", "file"], 1, &["file: it has no certificate"]);
+    refused(at, &["show", "certs/server-key.pem"], 1, &["only keys"]);
     refused(at, &["init", "file"], 1, &["cannot create the directory file"]);
     refused(at, &["issue", "certs", "../web"], 2, &["\"../web\" is no name for a file in certs"]);
     refused(at, &["issue", "certs", "web", "--host", "web:8400"], 2, &["web:8400", "without a port"]);
