@@ -36,6 +36,9 @@ pub struct Restored {
     /// The records that the cluster had at this moment and the restored log does not have, because the cluster removed
     /// a segment before a backup had it.
     pub lacking: Vec<Offsets>,
+    /// The log ends before a gap of the backup, and so earlier than [`Until::Deletion`] asks. The deleted topic has all
+    /// of its records.
+    pub ends_early: bool,
     /// The append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -72,6 +75,7 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),
         (Some(until), Some(_)) => until.find(target, &chunks).await?,
     };
+    let asked_at = at;
     let (first, start, lacking) = loop {
         let first = first_needed(target, &chunks[..=at], &last.after).await?;
         let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
@@ -95,7 +99,8 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
     if let Some(until) = until.filter(|_| end.topics.kept_records() == 0) {
         return Err(until.not_covered("that log would have no records".to_owned()));
     }
-    let restored = Restored { cluster_id, topics: end.topics.infos(), lacking, time_ms: end.time_ms };
+    let restored =
+        Restored { cluster_id, topics: end.topics.infos(), lacking, ends_early: at < asked_at, time_ms: end.time_ms };
     Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })
 }
 

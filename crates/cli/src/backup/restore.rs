@@ -79,7 +79,6 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     let topic = args.topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned());
     let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
     let until = offset.or(time).or(args.until_deletion.map(Until::Deletion));
-    let goes_back = until.is_some();
     let mut plan = plan(&mut target, until).await.map_err(Failure::new)?;
     if args.without_retention {
         plan.remove_retention();
@@ -104,7 +103,11 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     // The node knows its address when it starts.
     let founded = blocking(move || new.found(&name, "")).await.map_err(|error| incomplete(error.to_string()))?;
 
-    let Restored { cluster_id: old, topics, lacking, time_ms } = restored;
+    let Restored { cluster_id: old, topics, lacking, ends_early, time_ms } = restored;
+    if ends_early {
+        let result = "the deleted topic has all of its records, but other topics lack what happened later";
+        print_message("WARN", format_args!("the log ends before a gap of the backup, not at the deletion: {result}"));
+    }
     if !lacking.is_empty() {
         report::warn("the restored log lacks records that the cluster had at that time:", &lacking);
     } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
@@ -113,7 +116,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
     let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
-    if goes_back && limited > 0 {
+    if limited > 0 {
         let what = "the new cluster applies it at once, and may delete restored records; see --without-retention";
         print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
     }

@@ -312,6 +312,8 @@ fn a_restore_until_a_time_warns_of_retention_or_removes_it() {
         text(&stderr)
     };
     assert!(restore("limited", &[]).contains("retention is set for 1 topic"));
+    let whole = run(&["backup", "restore", &target, &scratch.path("whole")], b"");
+    assert!(text(&whole.stderr).contains("retention is set for 1 topic"), "{whole:?}");
     assert_eq!(restore("unlimited", &["--without-retention"]), "");
     let [unlimited, limited] = ["unlimited", "limited"].map(|name| start(&scratch.path(name)));
     within(SOON, || (offsets(&limited.rpc) == (1, 1)).then_some(()));

@@ -79,7 +79,8 @@ fn a_restore_after_a_gap_has_the_records_of_a_deleted_topic_or_fails() {
     backup(&target, &node.rpc);
 
     let dir = scratch.path("deletion");
-    must(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
+    let early = crate::node::run(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
+    assert!(early.status.success() && crate::node::text(&early.stderr).contains("ends before a gap"), "{early:?}");
     assert_eq!(at(&start(&dir), "consume -t orders"), "old\n");
 
     let dir = scratch.path("offset");
