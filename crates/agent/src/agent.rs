@@ -137,6 +137,11 @@ impl Agent {
         self.node.stopped().await
     }
 
+    /// Whether [`Agent::terminate`] removes this node from its cluster.
+    pub fn leaves_on_stop(&self) -> bool {
+        self.leave_on_stop
+    }
+
     /// Does what the configuration says for a stop: [`Agent::leave`] with `leave_on_stop`, else [`Agent::shutdown`].
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{RealDisk, ReservingDisk};
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,20 @@ pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent
     let held = (config.reserve_bytes / 4 * 3).min(config.in_flight_bytes_max as u64 + (16 << 20));
     let disk = ReservingDisk::new(Arc::new(RealDisk::new()), &config.data_dir, held);
     Agent::start_unless(config, Arc::new(disk), signals.next()).await
+}
+
+/// The result after a signal has ended the start. `leaves`: the node was to leave its cluster on a signal.
+pub fn not_started(leaves: bool) -> Exit {
+    if leaves {
+        return Err(not_left("the signal came before the node had started"));
+    }
+    print_message("INFO", "stopped before the node had started");
+    Ok(ExitCode::SUCCESS)
+}
+
+fn not_left(why: impl Display) -> Failure {
+    let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
+    Failure::new(format!("{what}: {why}"))
 }
 
 /// Runs until the node stops or a signal comes. Calls `print_ready` once the node serves.
@@ -48,12 +63,12 @@ pub async fn run(
         }
     };
     seedlog_runtime::select! {
-        left = stopped => left.map_err(|error| {
-            let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
-            Failure::new(format!("{what}: {error}"))
-        })?,
+        left = stopped => left.map_err(not_left)?,
         () = signals.next() => {
             print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost");
+            if ended.is_none() && agent.leaves_on_stop() {
+                return Err(not_left("a second signal came before the node had left"));
+            }
         }
         () = clock::sleep(STOP_MAX) => {
             let advice = "its disk may hang. Acknowledged records are safe";

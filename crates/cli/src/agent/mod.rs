@@ -28,7 +28,6 @@ use seedlog_runtime::clock;
 use serde_json::json;
 pub use settings::{ALL, Settings, machine_name};
 use std::path::Path;
-use std::process::ExitCode;
 use std::time::Duration;
 
 /// A single node leads within a second. The command logs a warning each time this time has passed without a leader.
@@ -52,9 +51,10 @@ pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) ->
 
 async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
     let mut signals = Signals::install()?;
+    let leaves = settings.leave_on_terminate.value;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,
-        () = signals.next() => return Ok(ExitCode::SUCCESS),
+        () = signals.next() => return node::not_started(leaves),
     };
     let telemetry = settings.telemetry().start(&mut config).await?;
     let node = Node::new(&config, Some(&settings.security()))?;
@@ -67,7 +67,7 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
         StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
         _ => error.into(),
     });
-    let Some(agent) = started? else { return Ok(ExitCode::SUCCESS) };
+    let Some(agent) = started? else { return node::not_started(leaves) };
     running.watch_files();
     telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready)).await
 }

@@ -221,6 +221,23 @@ fn a_node_waits_for_the_name_service_and_says_so() {
 }
 
 #[test]
+fn a_node_that_gets_a_signal_before_it_can_leave_says_so() {
+    let ports = ["--rpc-port=0", "--http-addr=none", "--leave-on-terminate"];
+    for (flags, waits) in [
+        (&["--bind-addr=no-such-host.invalid:8401"][..], "as soon as this name has an address"),
+        (&["--bind-addr=127.0.0.1:0", "--start-join-addrs=127.0.0.1:1"], "belongs to no cluster yet"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut agent = crate::node::seedlog(&["agent", "--data-dir"]);
+        let mut node = Process::start("agent", agent.arg(dir.path()).args(ports).args(flags));
+        within(crate::node::SOON, || node.log.read().contains(waits).then_some(()));
+        signal("-TERM", &node.child.id().to_string());
+        assert_eq!(node.child.wait().unwrap().code(), Some(1));
+        assert!(node.log.read().contains("may still be a member"), "{}", node.log.read());
+    }
+}
+
+#[test]
 fn a_segment_that_is_too_large_for_the_memory_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let data = stopped(dir.path(), "data");
