@@ -153,13 +153,13 @@ fn files(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
     disk.paths().into_iter().filter_map(bytes).collect()
 }
 
-/// Makes the file `synced_to` durable, as the kernel does after a while, and returns its index.
+/// Makes the file `synced_to` durable, as the kernel does after a while, and returns the first of its two indexes.
 fn keep_synced_to(disk: &SimDisk) -> Option<u64> {
     let path = Path::new(GROUP_DIR).join(SYNCED_TO);
     // A power loss could still remove a name that is not durable.
     let bytes = disk.durable_bytes(&path).and(disk.cached_bytes(&path))?;
     disk.tamper(&path, bytes.clone());
-    Some(u64::from_le_bytes(seedlog_log::atomic_file::decode(None, &bytes).ok()?.try_into().ok()?))
+    Some(u64::from_le_bytes(seedlog_log::atomic_file::decode(None, &bytes[..bytes.len() / 2]).ok()?.try_into().ok()?))
 }
 
 fn is_of_the_log(path: &Path) -> bool {

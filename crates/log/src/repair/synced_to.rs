@@ -3,6 +3,9 @@
 //!
 //! The writer overwrites the file after each sync of the store, but syncs the file only at a clean stop. So the index is
 //! exact after a crash of the process. After a power loss it may be lower or unreadable, but it is never too high.
+//!
+//! A start cannot refuse an unreadable file, because a power loss can leave one. So the file has the index twice, each
+//! in the format of [`atomic_file`] with a u64 as its body, and a flipped bit does not hide a lost end of the log.
 
 use crate::atomic_file;
 use crate::writer::Writer;
@@ -13,11 +16,20 @@ use std::sync::Arc;
 
 const NAME: &str = "synced_to";
 const MAGIC: [u8; 8] = *b"SLSYNCT1";
+const COPY_BYTES: usize = 24;
+const COPIES: usize = 2;
 
-/// 0 if the file does not exist or cannot be read.
+/// 0 if the file does not exist, cannot be read, or has no sound copy.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> u64 {
-    let body = atomic_file::read(disk, &dir.join(NAME), MAGIC).ok().flatten();
-    body.and_then(|body| body.try_into().ok()).map_or(0, u64::from_le_bytes)
+    let bytes = read_copies(disk, dir).unwrap_or_default();
+    let index = |copy| atomic_file::decode(Some(MAGIC), copy).ok()?.try_into().ok().map(u64::from_le_bytes);
+    bytes.chunks(COPY_BYTES).filter_map(index).max().unwrap_or(0)
+}
+
+fn read_copies(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<u8>> {
+    let file = disk.open(&dir.join(NAME), OpenMode::Read)?;
+    let mut bytes = vec![0; file.len()?.min((COPIES * COPY_BYTES) as u64) as usize];
+    file.read_exact_at(&mut bytes, 0).map(|()| bytes)
 }
 
 /// Removes the file, durably. The caller must do this before each change that makes the log shorter.
@@ -29,7 +41,7 @@ pub(crate) fn clear(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 fn open(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<Arc<dyn File>> {
     let path = dir.join(NAME);
     let file = disk.open(&path, if disk.exists(&path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew })?;
-    // Bytes that another program has appended would make each later index unreadable.
+    // Another program may have appended bytes.
     if file.len()? > bytes {
         file.set_len(bytes)?;
     }
@@ -39,7 +51,7 @@ fn open(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<Arc<dyn File>> {
 impl Writer {
     /// Notes where the synced entries end. After an error, the next start only knows less.
     pub(crate) fn note_synced(&mut self) {
-        let bytes = atomic_file::encode(MAGIC, &self.synced_end().to_le_bytes());
+        let bytes = self.synced_to_bytes();
         let file = self.synced_to.take().or_else(|| open(&*self.disk, &self.dir, bytes.len() as u64).ok());
         self.synced_to = file.filter(|file| file.write_all_at(&bytes, 0).is_ok());
     }
@@ -50,10 +62,11 @@ impl Writer {
     /// If the file `synced_to` cannot be written. The log stays valid.
     pub fn note_stop(&mut self) -> io::Result<()> {
         self.synced_to = None;
-        atomic_file::replace(&*self.disk, &self.dir.join(NAME), MAGIC, &self.synced_end().to_le_bytes())
+        atomic_file::replace_bytes(&*self.disk, &self.dir.join(NAME), &self.synced_to_bytes())
     }
 
-    fn synced_end(&self) -> u64 {
-        self.synced.map_or(0, |index| index + 1)
+    fn synced_to_bytes(&self) -> Vec<u8> {
+        let end = self.synced.map_or(0, |index| index + 1);
+        atomic_file::encode(MAGIC, &end.to_le_bytes()).repeat(COPIES)
     }
 }

@@ -307,6 +307,24 @@ fn a_log_that_is_shorter_than_at_its_last_sync_has_lost_its_end() {
 }
 
 #[test]
+fn a_flipped_bit_in_the_mark_does_not_hide_a_lost_end() {
+    let disk = SimDisk::new(1);
+    let mut opened = reopen(&disk, &Config::default()).unwrap();
+    append(&mut opened, &["kept", "lost"]);
+    drop(opened);
+    let (store, mark) = (stores(&disk).pop().unwrap(), dir().join("synced_to"));
+    disk.open(&store, OpenMode::ReadWrite).unwrap().set_len(position_of(&disk, &store, "lost")).unwrap();
+    let sound = disk.cached_bytes(&mark).unwrap();
+    for position in 0..sound.len() {
+        let mut flipped = sound.clone();
+        flipped[position] ^= 1;
+        disk.tamper(&mark, flipped);
+        assert!(matches!(reopen(&disk, &Config::default()), Err(OpenError::Damaged(_))), "byte {position}");
+        assert!(!verify(&disk, &dir()).unwrap().is_sound(), "byte {position}");
+    }
+}
+
+#[test]
 fn a_log_that_is_cut_back_after_a_stop_is_sound() {
     let (disk, mut opened) = log_of(&["a", "b", "c"]);
     opened.writer.note_stop().unwrap();
