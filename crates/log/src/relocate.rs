@@ -9,7 +9,7 @@ use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use crate::state::batch::Append;
 use crate::state::command::Command;
-use crate::state::extents::{EXTENTS_MAX, Extents};
+use crate::state::extents::{EXTENTS_MAX, Extents, Location};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
@@ -89,7 +89,7 @@ impl Reader {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
                 Some((_, bytes)) => *bytes,
-                None => self.bytes_before_offset(topics, id, first_offset, false)?,
+                None => self.bytes_before_offset(&topics.location(id), first_offset, false)?,
             };
             trimmed.0.insert(id, (first_offset, trimmed_bytes));
             live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
@@ -136,7 +136,7 @@ impl Reader {
     ) -> Result<(Relocation, Bytes), ReadError> {
         let bytes_before = match earlier.filter(|it| (it.partition, it.to) == (partition, offsets.start)) {
             Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes.into()),
-            None => self.bytes_before_offset(topics, partition, offsets.start, true)?,
+            None => self.bytes_before_offset(&topics.location(partition), offsets.start, true)?,
         };
         let (frames, mut bytes) = (self.record_frames(&topics.location(partition), offsets, bytes_max)?, 0);
         let fitting = frames.iter().take_while(|frame| {
@@ -148,14 +148,14 @@ impl Reader {
 
     /// [`PartitionState::appended_bytes`] before the batch with `offset`. Unless `is_exact`, the index gives the lengths
     /// of frames, and includes the headers of write batches.
-    fn bytes_before_offset(
+    pub(crate) fn bytes_before_offset(
         &self,
-        topics: &Topics,
-        partition: PartitionId,
+        location: &Location,
         offset: u64,
         is_exact: bool,
     ) -> Result<u64, ReadError> {
-        match topics.extents_of(partition).map(|extents| (extents, extents.find(offset))) {
+        let partition = location.partition;
+        match location.extents.as_ref().map(|extents| (extents, extents.find(offset))) {
             _ if offset == 0 => return Ok(0),
             Some((_, Some((extent, _)))) => return self.bytes_before_relocated(partition, extent, offset, is_exact),
             Some((extents, None)) if offset == extents.end_offset => return Ok(extents.end_bytes),

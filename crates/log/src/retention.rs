@@ -16,10 +16,10 @@ use std::ops::Range;
 impl Reader {
     /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest one that leaves
     /// at most `bytes_max` bytes. If that leaves less than half of them, it is the one before, so that the newest
-    /// records do not go when their segment closes.
+    /// records do not go when their segment closes. Deleted records do not count.
     ///
     /// # Errors
-    /// If an offset table can neither be read nor computed.
+    /// If an offset table can neither be read nor computed, or if the partition's first record is needed and damaged.
     pub fn size_point(
         &self,
         partition: &PartitionState,
@@ -31,19 +31,25 @@ impl Reader {
         let left = |offsets: &OffsetTable| after(offsets.end(partition.id).appended_bytes);
         let goes = |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
         let spans = location.extents.iter().flat_map(|extents| extents.spans());
-        let by_extents = spans.take_while(|(.., bytes)| goes(bytes)).last().map_or(0, |(_, offsets, _)| offsets.end);
-        self.segments.with_table(|table| {
+        let by_extents = spans.take_while(|(.., bytes)| goes(bytes)).last().map_or(0..0, |(_, offsets, _)| offsets);
+        let by_segments = self.segments.with_table(|table| {
             let begun = table.begun_by(index);
             let too_large = self.segments.count_while(table, begun, 0, |offsets| left(offsets) > bytes_max)?;
             if too_large == 0 {
-                return Ok(by_extents);
+                return Ok(0..0);
             }
-            let mut offsets = self.segments.offset_table(table, too_large.min(begun - 1))?;
-            if left(&offsets) < bytes_max.div_ceil(2) {
-                offsets = self.segments.offset_table(table, too_large - 1)?;
-            }
-            Ok(by_extents.max(offsets.end(partition.id).next_offset))
-        })
+            let next = self.segments.offset_table(table, too_large.min(begun - 1))?;
+            let before = self.segments.offset_table(table, too_large - 1)?;
+            let kept = if left(&next) < bytes_max.div_ceil(2) { &before } else { &next };
+            Ok(before.end(partition.id).next_offset..kept.end(partition.id).next_offset)
+        })?;
+        // The records from `too_large_from` on exceed the limit, but a trim may have deleted some of them.
+        let (too_large_from, point) = (by_extents.start.max(by_segments.start), by_extents.end.max(by_segments.end));
+        if !(too_large_from + 1..point).contains(&partition.first_offset) {
+            return Ok(point);
+        }
+        let deleted_bytes = self.bytes_before_offset(location, partition.first_offset, false)?;
+        Ok(if after(deleted_bytes) > bytes_max { point } else { partition.first_offset })
     }
 
     /// The offset after the partition's last record in an entry before `aged_index`, or its trim point.

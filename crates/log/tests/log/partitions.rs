@@ -86,6 +86,18 @@ fn a_size_limit_counts_only_its_partition_and_keeps_the_newest_records() {
 }
 
 #[test]
+fn deleted_records_do_not_count_for_a_size_limit() {
+    let (_, mut log) = two_topics();
+    let record_bytes = partition(&log, THIN).appended_bytes / 4;
+    // The segment of the offsets 35..45 has the first record.
+    let kept = [37, 41, 44].map(|first_offset| {
+        write(&mut log, Kind::Command, Command::Trim(vec![(0, first_offset)]).encode());
+        56 - log.reader.size_point(&partition(&log, 0), &0.into(), LAST, 15 * record_bytes).unwrap()
+    });
+    assert_eq!(kept, [11, 15, 12]);
+}
+
+#[test]
 fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known() {
     let (_, mut log) = two_topics();
     let mut after = |command: Command| {
