@@ -1,9 +1,10 @@
 //! Retention by age trims no record that is younger than four fifths of the age limit, in true simulated time. The
 //! clocks of the nodes may run a quarter too fast, and the wall clocks may be wrong by years.
 //!
-//! Retention by size trims nothing while all accepted records together are within the limit.
+//! Retention by size trims nothing while the accepted records together are within the limit. Records that were
+//! deleted before a client set the limit do not count.
 
-use crate::history::{History, Limit, Outcome, Start, Violation};
+use crate::history::{History, Limit, Outcome, Produce, Start, Violation};
 
 /// More than an entry, and each record in it, takes in a segment beside the values.
 const OVERHEAD_BYTES: usize = 256;
@@ -14,10 +15,11 @@ pub fn check(history: &History) -> Result<(), Violation> {
         // Clients asked for the trims up to `asked`. Retention did the rest.
         let gone = before.max(start.asked)..start.first_offset;
         before = start.first_offset;
-        let bytes = accepted_bytes_max(history, start.at_ns);
+        let bytes: Vec<u64> = history.limits.iter().map(|limit| kept_bytes_max(history, limit, start.at_ns)).collect();
         for (acked, produce) in history.acked() {
             let is_gone = (acked..).take(produce.values.len()).any(|offset| gone.contains(&offset));
-            if !is_gone || history.limits.iter().any(|limit| allows(limit, start, produce.called_ns, bytes)) {
+            let mut limits = history.limits.iter().zip(&bytes);
+            if !is_gone || limits.any(|(limit, bytes)| allows(limit, start, produce.called_ns, *bytes)) {
                 continue;
             }
             let limits = history.limits.iter().filter(|limit| limit.ended_ns.is_none_or(|at| at > produce.called_ns));
@@ -34,9 +36,17 @@ pub fn check(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The most bytes that the log can have accepted until `at_ns`.
-fn accepted_bytes_max(history: &History, at_ns: u64) -> u64 {
-    let accepted = history.produces.iter().filter(|call| call.called_ns <= at_ns && call.outcome != Outcome::Refused);
+/// The most bytes that the leader can have compared with `limit` until `at_ns`. Later trims do not lower this number,
+/// because they can overtake a trim that the leader has already decided on.
+fn kept_bytes_max(history: &History, limit: &Limit, at_ns: u64) -> u64 {
+    let earlier = history.starts.iter().rfind(|start| start.at_ns < limit.called_ns);
+    let deleted = earlier.map_or(0, |start| start.first_offset);
+    let is_kept = |call: &&Produce| match call.outcome {
+        Outcome::Acked { first_offset, .. } => first_offset + call.values.len() as u64 > deleted,
+        Outcome::Unknown => true,
+        Outcome::Refused => false,
+    };
+    let accepted = history.produces.iter().filter(|call| call.called_ns <= at_ns).filter(is_kept);
     let bytes = |values: &[Vec<u8>]| values.iter().map(|value| OVERHEAD_BYTES + value.len()).sum::<usize>();
     accepted.map(|call| (OVERHEAD_BYTES + bytes(&call.values)) as u64).sum()
 }
@@ -99,5 +109,17 @@ mod tests {
     #[test]
     fn canary_a_log_within_its_size_limit() {
         assert!(!trimmed(&[Limit { bytes_max: 2_000, ..by_age(0, 0, None) }], 5_000));
+    }
+
+    #[test]
+    fn canary_a_log_that_exceeds_its_size_limit_only_with_deleted_records() {
+        let passes = |called_ms| {
+            let mut history = sample::history(&[(0, &["a", "b", "c"]), (3, &["d"])], &[], &[]);
+            history.limits = vec![Limit { bytes_max: 1_000, ..by_age(0, called_ms, None) }];
+            let start = |at_ms, first_offset| Start { at_ns: at_ms * MS, first_offset, asked: 3 };
+            history.starts = vec![start(200, 3), start(5_000, 4)];
+            check(&history).is_ok()
+        };
+        assert_eq!([100, 300].map(passes), [true, false]);
     }
 }

@@ -153,6 +153,22 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
 }
 
 #[test]
+fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
+    let (_, mut log) = two_topics();
+    let record_bytes = partition(&log, THIN).appended_bytes / 4;
+    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());
+    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    relocate(&mut log, LAST, 1 << 20);
+    // The offsets 0..2 and 2..4 are two extents.
+    let points = [0, 1].map(|first_offset| {
+        write(&mut log, Kind::Command, Command::Trim(vec![(THIN, first_offset)]).encode());
+        let (location, index) = (log.writer.state().topics.location(THIN), log.reader.next_index() - 1);
+        log.reader.size_point(&partition(&log, THIN), &location, index, 3 * record_bytes).unwrap()
+    });
+    assert_eq!(points, [2, 1]);
+}
+
+#[test]
 fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
     let (_, mut log) = two_topics();
     for bytes in [17_000, 17_000, 100, 500_000] {
