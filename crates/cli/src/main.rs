@@ -24,6 +24,7 @@ mod log_level;
 mod logs;
 mod mirror;
 mod moment;
+mod new_dir;
 mod node;
 mod nodes;
 mod output;

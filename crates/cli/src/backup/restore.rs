@@ -3,16 +3,15 @@ use crate::agent::machine_name;
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::moment::{self, Moment};
+use crate::new_dir;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
 use seedlog_backup::{Restored, Until, plan};
 use seedlog_client::DEFAULT_TOPIC;
-use seedlog_log::{DataDir, OpenError};
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::{blocking, clock};
 use serde_json::json;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -96,12 +95,10 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         move || begin(&disk, &dir)
     });
     let new = begun.await?;
-    let incomplete =
-        |why: String| Failure::new(format!("{why}; {} is incomplete: delete it before you try again", dir.display()));
-    let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| incomplete(error.to_string()))?;
+    let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| new_dir::incomplete(&dir, error))?;
     let name = args.node_name.unwrap_or_else(machine_name);
     // The node knows its address when it starts.
-    let founded = blocking(move || new.found(&name, "")).await.map_err(|error| incomplete(error.to_string()))?;
+    let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
     let Restored { cluster_id: old, topics, lacking, ends_early, time_ms } = restored;
     if ends_early {
@@ -140,16 +137,6 @@ pub async fn run(args: Restore, format: Output) -> Exit {
 }
 
 fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
-    let files = match disk.list(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        files => files.map_err(Failure::new)?,
-    };
-    // A new ext4 volume has this directory.
-    if files.iter().any(|name| name != "lost+found") {
-        return Err(match DataDir::read_identity(&**disk, dir) {
-            Err(unfinished @ OpenError::Unfinished { .. }) => Failure::new(unfinished),
-            _ => Failure::new(format!("{} is not empty: choose another directory", dir.display())),
-        });
-    }
+    new_dir::check(&**disk, dir).map_err(Failure::new)?;
     NewCluster::begin(disk, dir).map_err(Failure::new)
 }

@@ -4,10 +4,11 @@ mod survivor;
 
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
+use crate::new_dir;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
-use seedlog_log::{DataDir, Identity};
+use seedlog_log::Identity;
 use seedlog_runtime::disk::{Disk, RealDisk};
 use serde_json::json;
 use std::io::{self, IsTerminal as _};
@@ -35,7 +36,7 @@ pub struct Recover {
     #[arg(long, value_name = "OLD_DIR")]
     pub from: PathBuf,
 
-    /// The data directory of the new cluster's first node; the command creates it
+    /// The data directory of the new cluster's first node; it must be missing or empty
     #[arg(value_name = "NEW_DIR")]
     pub to: PathBuf,
 
@@ -53,17 +54,16 @@ pub fn run(args: Recover, format: Output) -> Exit {
     let disk = RealDisk::new();
     let _lock = crate::stopped::lock(&disk, &from).map_err(|why| refused(&from, why))?;
     let disk: Arc<dyn Disk> = Arc::new(disk);
-    if DataDir::is_one(&*disk, &to).map_err(Failure::new)? {
-        return Err(refused(&to, "it already has the data of a node: choose another directory".to_owned()));
-    }
+    new_dir::check(&*disk, &to).map_err(Failure::usage)?;
     let survivor = Survivor::read(&disk, &from)?;
     print_message("WARN", &survivor);
     if !args.yes {
         confirm()?;
     }
-    let founded = found(&disk, &from, &to, &survivor).map_err(|error| {
-        Failure::new(format!("{error}; {} is incomplete: delete it before you try again", to.display()))
-    })?;
+    let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
+    new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
+    let (name, rpc_addr) = survivor.place();
+    let founded = new.found(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
     let shown = json!({
         "data_dir": to.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
@@ -85,13 +85,6 @@ fn confirm() -> Result<(), Failure> {
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
     if answer.trim() == "yes" { Ok(()) } else { Err(Failure::new("nothing was changed")) }
-}
-
-fn found(disk: &Arc<dyn Disk>, from: &Path, to: &Path, survivor: &Survivor) -> Result<Identity, String> {
-    let new = NewCluster::begin(disk, to).map_err(|error| error.to_string())?;
-    new.copy_log(from).map_err(|error| error.to_string())?;
-    let (name, rpc_addr) = survivor.place();
-    new.found(name, rpc_addr).map_err(|error| error.to_string())
 }
 
 fn next_steps(dir: &Path, founded: Identity, survivor: &Survivor) -> String {

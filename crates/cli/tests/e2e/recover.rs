@@ -120,6 +120,8 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
     assert!(text(&refused.stderr).contains("a running node uses it: stop the node first"), "{refused:?}");
     nodes[last].take().unwrap().lose();
     let kept = files(&old);
+    let around = run(&[&recover[..4], &[old.parent().unwrap().to_str().unwrap(), "--yes"]].concat(), b"");
+    assert!(text(&around.stderr).contains("is not empty"), "{around:?}");
     let asked = run(&recover, b"yes\n");
     assert_eq!((asked.status.code(), new.exists()), (Some(2), false), "it asks on a terminal only");
     assert!(text(&asked.stderr).contains("to go on without a question, use --yes"), "{asked:?}");

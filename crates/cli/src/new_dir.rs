@@ -1,0 +1,32 @@
+//! The directory that a restore or a recovery fills for the first node of a new cluster.
+
+use crate::failure::Failure;
+use seedlog_log::{DataDir, OpenError};
+use seedlog_runtime::disk::Disk;
+use std::fmt::Display;
+use std::io;
+use std::path::Path;
+
+/// Checks that `dir` is missing or empty, so that [`incomplete`] never tells the operator to delete other files.
+///
+/// # Errors
+/// Why the directory cannot be used.
+pub fn check(disk: &dyn Disk, dir: &Path) -> Result<(), String> {
+    let files = match disk.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        files => files.map_err(|error| error.to_string())?,
+    };
+    // A new ext4 volume has this directory.
+    if files.iter().all(|name| name == "lost+found") {
+        return Ok(());
+    }
+    Err(match DataDir::read_identity(disk, dir) {
+        Err(unfinished @ OpenError::Unfinished { .. }) => unfinished.to_string(),
+        _ => format!("{} is not empty: choose another directory", dir.display()),
+    })
+}
+
+/// The failure of a command that has begun to fill `dir`.
+pub fn incomplete(dir: &Path, why: impl Display) -> Failure {
+    Failure::new(format!("{why}; {} is incomplete: delete it before you try again", dir.display()))
+}
