@@ -29,17 +29,16 @@ impl Input {
     /// # Errors
     /// If the file cannot be opened, or is a directory.
     pub fn open(path: &Path) -> io::Result<Input> {
-        if path.as_os_str() == "-" {
-            // `io::stdin` takes a file that is not open for reading for an empty one.
-            return Ok(Input::new(File::from(io::stdin().as_fd().try_clone_to_owned()?), None, CHUNK_BYTES));
-        }
-        let file = File::open(path)?;
+        let is_stdin = path.as_os_str() == "-";
+        // `io::stdin` takes a file that is not open for reading for an empty one.
+        let file = if is_stdin { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
         let metadata = file.metadata()?;
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
         let bytes = metadata.is_file().then_some(metadata.len());
-        Ok(Input::new(NamedFile { file, bytes: bytes.unwrap_or(0) }, bytes, CHUNK_BYTES))
+        // Stdin need not be at the start of its file.
+        Ok(Input::new(WholeFile { file, bytes: bytes.unwrap_or(0) }, bytes.filter(|_| !is_stdin), CHUNK_BYTES))
     }
 
     /// Input that has ended.
@@ -67,12 +66,12 @@ impl Input {
 }
 
 /// Fails at the end of a file that has become shorter than `bytes`, as after a rotation of logs.
-struct NamedFile {
+struct WholeFile {
     file: File,
     bytes: u64,
 }
 
-impl Read for NamedFile {
+impl Read for WholeFile {
     fn read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
         match self.file.read(chunk)? {
             0 if self.file.metadata()?.len() < self.bytes => {
