@@ -77,8 +77,13 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
         let old = Issued::read(dir, file, false)?;
         let valid_for = valid_for.or(old.as_ref().map(|old| old.valid_for)).unwrap_or(Age(VALID_FOR_MS));
         let subject = match old {
-            Some(old) if host.is_empty() => old.subject,
-            Some(old) => Subject { hosts: subject.hosts, ..old.subject },
+            Some(Issued { subject: mut old, .. }) => {
+                if !host.is_empty() {
+                    let further: Vec<Host> = subject.hosts.into_iter().filter(|it| !old.hosts.contains(it)).collect();
+                    old.hosts.extend(further);
+                }
+                old
+            }
             None => subject,
         };
         written.extend(authority.issue(dir, file, &subject, valid_for)?);

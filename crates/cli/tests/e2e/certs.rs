@@ -214,6 +214,9 @@ fn a_renewal_keeps_what_it_does_not_name() {
     for name in ["policy.csv", "gossip.key"] {
         assert_eq!(files(dir)[name], before[name], "{name}");
     }
+    must_certs(dir, &["init", ".", "--force", "--host", "new.example.org"]);
+    let hosts = shown("server")["names"].to_string();
+    assert_eq!(["log.example.org", "new.example.org", "localhost"].map(|it| hosts.matches(it).count()), [1; 3]);
 }
 
 #[test]
