@@ -100,6 +100,7 @@ def check(has_tls: bool) -> None:
         cluster.seedlog("produce", "-t", "grpc", "--addr", ADDRESS, input=b"a\nb\n")
         assert cluster.seedlog("consume", "-t", "grpc", "--addr", ADDRESS) == b"a\nb\n"
         cluster.seedlog("status", "--addr", ADDRESS)
+        assert not cluster.seedlog("node", "log-level", "--all", "--addr", ADDRESS, may_fail=True), "it reaches one node"
         # A busy machine may cause other findings.
         found = json.loads(cluster.seedlog("doctor", "--output=json", "--addr", ADDRESS, may_fail=True))["findings"]
         assert not [it for it in found if it["reason"].startswith(("ADDRESS_", "NO_", "NODE_"))], found

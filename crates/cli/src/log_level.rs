@@ -43,6 +43,10 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
         let dialer = connection.tls.dialer()?;
         let cluster_id = connect::own_of(&members).map(|own| own.cluster_id.clone());
         let members = status::all(members, &dialer).await;
+        if status::have_one_address(&members) {
+            let what = "all nodes have one address from here, so the command cannot reach each of them";
+            return Err(Failure::new(format!("nothing was changed: {what}; run it in the network of the nodes")));
+        }
         asked = Vec::new();
         for member in members.iter().filter(|member| member.is_member()) {
             let addr = &member.listed.rpc_addr;
