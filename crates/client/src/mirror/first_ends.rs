@@ -5,7 +5,7 @@ use super::pair::Pair;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 
-/// The topics of the source as the first round saw them, by id, and whether their copies had these ends at the last look.
+/// The topics of the source as the mirror first saw them, by id, and whether their copies had these ends at the last look.
 pub(super) struct FirstEnds(BTreeMap<u32, (Topic, bool)>);
 
 fn end(topic: Option<&Topic>, partition: u32) -> u64 {
@@ -13,8 +13,8 @@ fn end(topic: Option<&Topic>, partition: u32) -> u64 {
 }
 
 impl FirstEnds {
-    pub fn of(pairs: &[Pair]) -> FirstEnds {
-        FirstEnds(pairs.iter().map(|pair| (pair.source.id, (pair.source.clone(), false))).collect())
+    pub fn of(topics: impl IntoIterator<Item = Topic>) -> FirstEnds {
+        FirstEnds(topics.into_iter().map(|topic| (topic.id, (topic, false))).collect())
     }
 
     /// The offset that the copy of the partition must reach.
@@ -71,7 +71,7 @@ mod tests {
         ] {
             let pair = |source| Pair::new("a", source, copied.map(|end| topic(1, end)));
             let first = [pair(topic(7, 5))];
-            let mut ends = FirstEnds::of(&first);
+            let mut ends = FirstEnds::of([topic(7, 5)]);
             ends.update(&first).unwrap();
             let updated = ends.update(later.map(pair).as_slice());
             assert!(format!("{updated:?}").contains(wanted), "{wanted}: {updated:?}");

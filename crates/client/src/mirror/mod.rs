@@ -63,7 +63,7 @@ impl Default for MirrorOptions {
 pub struct Progress {
     /// The number of records that the destination has acknowledged to this mirror.
     pub copied: u64,
-    /// The number of records that are still to be copied, as last seen. `None`: not known yet.
+    /// The number of records that are still to be copied, as last seen. `None`: not known yet, or the last round failed.
     pub lag: Option<u64>,
 }
 

@@ -106,7 +106,7 @@ impl Pair {
     }
 }
 
-fn was_written(topic: &Topic) -> bool {
+pub(super) fn was_written(topic: &Topic) -> bool {
     topic.partitions.iter().any(|partition| partition.next_offset > 0)
 }
 

@@ -49,7 +49,7 @@ impl Mirror {
                 Ok(_) => {}
                 Err(error) if !error.is_passing() => return Err(error),
                 Err(error) => {
-                    run.is_compared = false;
+                    (run.is_compared, self.locked().lag) = (false, None);
                     report(News::Trouble { error });
                     clock::sleep(next_pause(&mut pause)).await;
                 }
@@ -59,18 +59,16 @@ impl Mirror {
 
     /// Returns 0 if no partition had records to copy.
     async fn round(&self, run: &mut Run, report: Report<'_>) -> Result<usize, MirrorError> {
-        if run.first_ends.is_none() {
-            self.find_named().await?;
-        }
+        let first_ends = match &mut run.first_ends {
+            Some(first_ends) => first_ends,
+            None => run.first_ends.insert(self.first_ends().await?),
+        };
         let (status, mut pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
         self.locked().lag = Some(status.lag());
         if !std::mem::replace(&mut run.is_compared, true) {
             report(News::Began(status));
         }
-        let first_ends = run.first_ends.get_or_insert_with(|| FirstEnds::of(&pairs));
-        if self.options.ends_at_end {
-            first_ends.update(&pairs)?;
-        }
+        first_ends.update(&pairs)?;
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
             report(News::SourceDeleted { topic });
@@ -145,8 +143,8 @@ impl Mirror {
     ) -> Result<(), MirrorError> {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let (topic, partition) = (status.topic.clone(), status.partition);
-        // A new copy begins where the source begins, and has no record to lose.
-        if !is_new_copy && !self.options.skip_trimmed {
+        // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
+        if !(is_new_copy && status.destination.is_empty()) && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.

@@ -1,6 +1,7 @@
 //! Asks both clusters for their topics, and compares their last records. This module changes nothing.
 
-use super::pair::{Pair, PartitionStatus};
+use super::first_ends::FirstEnds;
+use super::pair::{Pair, PartitionStatus, was_written};
 use super::{Mirror, MirrorError, Side};
 use crate::cluster::{Cluster, LastRead};
 use crate::error::Error;
@@ -40,8 +41,20 @@ impl Mirror {
         Ok(self.list_pairs(&Claimed::new(), true).await?.0)
     }
 
+    /// What a mirror that ends must copy. Asks only the source, because the destination may answer much later.
+    pub(super) async fn first_ends(&self) -> Result<FirstEnds, MirrorError> {
+        let mut topics = BTreeMap::new();
+        if self.options.ends_at_end {
+            topics = list(&self.source, Side::Source).await?.1;
+        }
+        self.find_named().await?;
+        let named = &self.options.topics;
+        let is_wanted = |topic: &Topic| was_written(topic) && (named.is_empty() || named.contains(&topic.name));
+        Ok(FirstEnds::of(topics.into_values().filter(is_wanted)))
+    }
+
     /// Checks that the source has the topics that the options name.
-    pub(super) async fn find_named(&self) -> Result<(), MirrorError> {
+    async fn find_named(&self) -> Result<(), MirrorError> {
         for name in &self.options.topics {
             self.source.topic(name).info().await.map_err(MirrorError::at(Side::Source))?;
         }

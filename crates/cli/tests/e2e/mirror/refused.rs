@@ -5,9 +5,10 @@ use super::side::{produce, within};
 use crate::cluster::signal;
 use crate::node::{Node, SOON, must, run, seedlog, text};
 use crate::process::Process;
-use seedlog_client::Cluster;
 use seedlog_client::mirror::{MirrorError, MirrorOptions, News};
+use seedlog_client::{Cluster, ClusterOptions};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 fn mirror<'a>(from: &'a Node, to: &'a Node, more: &[&'a str]) -> Vec<&'a str> {
     [&["mirror", "--from", &from.rpc, "--addr", &to.rpc], more].concat()
@@ -208,4 +209,47 @@ fn a_single_copy_that_is_interrupted_does_not_report_success() {
     let _connection = crate::cluster::within(SOON, || silent.accept().ok());
     signal("-TERM", &mirror.child.id().to_string());
     assert!(!mirror.child.wait().unwrap().success());
+}
+
+/// A mirror whose calls to the destination fail after a second.
+fn hasty(from: &Node, to: &Node, options: MirrorOptions) -> seedlog_client::mirror::Mirror {
+    let soon = ClusterOptions { call_timeout: Duration::from_secs(1), ..ClusterOptions::default() };
+    let to = Cluster::connect_with([to.rpc.clone()], soon).unwrap();
+    seedlog_client::mirror::Mirror::new(Cluster::connect([from.rpc.clone()]).unwrap(), to, options)
+}
+
+#[tokio::test]
+async fn a_topic_that_is_deleted_before_the_destination_answers_fails_a_single_copy() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    at(&a, "produce -t orders -m lost");
+    let (source, destination, mut is_paused) = (a.rpc.clone(), b.pid().to_string(), true);
+    signal("-STOP", &destination);
+    let delete = |_| {
+        if std::mem::take(&mut is_paused) {
+            must(&["topic", "delete", "orders", "--yes", "--addr", &source], b"");
+            signal("-CONT", &destination);
+        }
+    };
+    let ended = hasty(&a, &b, MirrorOptions { ends_at_end: true, ..MirrorOptions::default() }).run(delete).await;
+    assert!(matches!(ended, Err(MirrorError::Unfinished { .. })), "{ended:?}");
+}
+
+#[tokio::test]
+async fn a_copy_that_another_mirror_has_filled_is_no_new_copy() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    at(&a, "produce -t orders -m copied");
+    let (from, to, destination, mut is_first) = (a.rpc.clone(), b.rpc.clone(), b.pid().to_string(), true);
+    let overtake = |news| match news {
+        News::Began(_) if std::mem::take(&mut is_first) => {
+            must(&["mirror", "--once", "--from", &from, "--addr", &to], b"");
+            must(&["produce", "-t", "orders", "-m", "missed", "-m", "kept", "--addr", &from], b"");
+            must(&["topic", "trim", "orders", "2", "--yes", "--addr", &from], b"");
+            // The mirror's request to create the copy gets no answer.
+            signal("-STOP", &destination);
+        }
+        _ => signal("-CONT", &destination),
+    };
+    let ended = tokio::time::timeout(SOON, hasty(&a, &b, MirrorOptions::default()).run(overtake)).await;
+    assert!(matches!(ended, Ok(Err(MirrorError::Trimmed { .. }))), "{ended:?}");
+    assert_eq!(at(&b, "consume -t orders"), "copied\n");
 }
