@@ -88,7 +88,10 @@ impl Known {
             self.foreign.remove(address);
             return Ok(());
         }
-        self.foreign.insert(address.to_owned(), reported.cluster_id.clone());
+        // A call reports only its last failure, which can be that of another address.
+        if self.foreign.insert(address.to_owned(), reported.cluster_id.clone()).is_none() {
+            tracing::warn!("the client does not use {address}: it belongs to another cluster, {}", reported.cluster_id);
+        }
         // Only a new connection asks the name service again.
         self.clients.remove(address);
         Err(self.no_server())
