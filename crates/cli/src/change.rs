@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any node; the leader makes the change, and the command ends when the change is committed.
+--addr may name any member; the leader makes the change, and the command ends when the change is committed.
 The leader sends no more entries to a removed node. Do not remove a node that only gets a new address:
 the node keeps its place.
 
@@ -54,7 +54,7 @@ pub struct Replace {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any node. The command ends when the new leader leads.
+--addr may name any member. The command ends when the new leader leads.
 
 Examples:
   seedlog cluster transfer-leader                   before the leader's machine is shut down

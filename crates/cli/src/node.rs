@@ -29,7 +29,7 @@ pub fn not_started(leaves: bool) -> Exit {
     if leaves {
         return Err(not_left("the signal came before the node had started"));
     }
-    print_message("INFO", "stopped before the node had started");
+    print_message("INFO", "the node has stopped before it had started");
     Ok(ExitCode::SUCCESS)
 }
 

@@ -28,8 +28,8 @@ pub enum Unready {
     /// The cluster has removed the node.
     #[error(
         "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}`, \
-         where OLD is the voter that leaves"
+         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}` with \
+         the `--addr` of a member, where OLD is the voter that leaves"
     )]
     Removed { node_id: u64 },
     /// The names of the voters that do not answer. The others are no majority.
