@@ -49,6 +49,7 @@ pub(crate) struct Fetched {
 impl Reader {
     pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
         let opened = service.open(Action::Consume, &request.topic)?;
+        check_start(request)?;
         let Target { partition, topic_id, number } = opened.partition(request.topic_id, request.partition).await?;
         Ok(Reader { service: service.clone(), partition, topic_id, number, topic: request.topic.clone() })
     }
@@ -198,6 +199,20 @@ impl Reader {
     async fn end(&self) -> Result<u64, ApiError> {
         self.partition.confirmed_range().await.map(|(_, next)| next).map_err(|error| self.failed(error))
     }
+}
+
+/// Refuses a field that the start of the request does not use. The reader would miss the records that it has asked for.
+fn check_start(request: &ConsumeRequest) -> Result<(), ApiError> {
+    let start = request.start();
+    let unused =
+        |field| ApiError::Malformed { what: format!("{field} is set, and {} does not use it", start.as_str_name()) };
+    if request.offset != 0 && start != Start::Offset {
+        return Err(unused("offset"));
+    }
+    if request.start_time_ms != 0 && start != Start::Time {
+        return Err(unused("start_time_ms"));
+    }
+    Ok(())
 }
 
 /// Whether a trim removed the start that was found for the request. A client that asked for an offset gets the error.

@@ -154,9 +154,6 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     let producer = producer(&request)?;
     let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
         ([], [], true) => return Err(ApiError::EmptyRequest),
-        ([], [], false) if producer.is_some() => {
-            return Err(malformed("producer_id is set with a batch: put it into the header of the batch"));
-        }
         ([], [], false) => Batch::parse(request.batch)?,
         (records, [], true) | ([], records, true) => {
             encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer)
@@ -217,10 +214,15 @@ pub(crate) fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
 
 fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiError> {
     match (request.producer_id, request.producer_epoch, request.sequence) {
-        (0, 0, 0) => Ok(None),
+        (0, 0, None) => Ok(None),
         (0, 0, _) => Err(malformed("sequence is set without producer_id")),
         (0, _, _) => Err(malformed("producer_epoch is set without producer_id")),
-        (id, epoch, sequence) => Ok(Some(ProducerSequence::new(id, epoch.into(), sequence.into())?)),
+        _ if !request.batch.is_empty() => {
+            Err(malformed("producer_id is set with a batch: put it into the header of the batch"))
+        }
+        // With a default of 0, the log would take the producer's second record for a repeat of its first one.
+        (_, _, None) => Err(malformed("producer_id is set without sequence, which counts its records from 0")),
+        (id, epoch, Some(sequence)) => Ok(Some(ProducerSequence::new(id, epoch.into(), sequence.into())?)),
     }
 }
 
@@ -302,14 +304,16 @@ mod tests {
     #[tokio::test]
     async fn fields_without_effect_or_meaning_are_refused_by_name() {
         let base = one(record(1));
+        let numbered = ProduceRequest { producer_id: 1, sequence: Some(0), ..base.clone() };
         let cases = [
-            ("sequence is set without producer_id", ProduceRequest { sequence: 1, ..base.clone() }),
+            ("sequence is set without producer_id", ProduceRequest { sequence: Some(0), ..base.clone() }),
+            ("producer_id is set without sequence", ProduceRequest { producer_id: 1, ..base.clone() }),
             ("producer_epoch is set without", ProduceRequest { producer_epoch: 1, ..base.clone() }),
-            ("mirror is set without", ProduceRequest { mirror: true, ..base.clone() }),
+            ("mirror is set without", ProduceRequest { mirror: true, ..base }),
             ("set with a batch", ProduceRequest { producer_id: 1, batch: "x".into(), ..ProduceRequest::default() }),
-            ("9223372036854775807", ProduceRequest { producer_id: u64::MAX, ..base.clone() }),
-            ("32767", ProduceRequest { producer_id: 1, producer_epoch: 1 << 15, ..base.clone() }),
-            ("2147483647", ProduceRequest { producer_id: 1, sequence: 1 << 31, ..base }),
+            ("9223372036854775807", ProduceRequest { producer_id: u64::MAX, ..numbered.clone() }),
+            ("32767", ProduceRequest { producer_epoch: 1 << 15, ..numbered.clone() }),
+            ("2147483647", ProduceRequest { sequence: Some(1 << 31), ..numbered }),
         ];
         for (name, request) in cases {
             assert!(refusal(request).contains(name), "{name}");
@@ -321,7 +325,7 @@ mod tests {
         let request = ProduceRequest {
             producer_id: 9,
             producer_epoch: 2,
-            sequence: 7,
+            sequence: Some(7),
             mirror: true,
             expected_offset: Some(0),
             fencing_token: Some(3),

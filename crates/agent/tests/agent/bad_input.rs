@@ -3,7 +3,7 @@
 use seedlog_agent::{Agent, Config};
 use seedlog_api::ApiError;
 use seedlog_api::v1::log_client::LogClient;
-use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record};
+use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record, Start};
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
 use seedlog_server::MESSAGE_BYTES_MAX;
@@ -77,7 +77,7 @@ async fn fields_without_meaning_are_refused_by_name() {
             "no partition 7",
         ),
         (
-            ProduceRequest { record: record(), sequence: 1, ..Default::default() },
+            ProduceRequest { record: record(), sequence: Some(1), ..Default::default() },
             Code::InvalidArgument,
             "sequence is set without producer_id",
         ),
@@ -94,6 +94,12 @@ async fn fields_without_meaning_are_refused_by_name() {
     }
     let consumes = [
         (ConsumeRequest { start: 99, ..Default::default() }, Code::InvalidArgument, "99"),
+        (
+            ConsumeRequest { start: Start::Latest.into(), offset: 5, ..Default::default() },
+            Code::InvalidArgument,
+            "offset",
+        ),
+        (ConsumeRequest { start_time_ms: 5, ..Default::default() }, Code::InvalidArgument, "start_time_ms"),
         (ConsumeRequest { max_bytes: 1, ..Default::default() }, Code::InvalidArgument, "max_records"),
         (ConsumeRequest { partition: Some(7), ..Default::default() }, Code::NotFound, "no partition 7"),
     ];

@@ -29,7 +29,7 @@ async fn start(config: Config, disk: &Arc<SimDisk>) -> Agent {
 /// Appends the record `value` as a producer. Returns its offset, and whether the log already had it.
 async fn produce(agent: &Agent, producer_id: u64, sequence: u32, value: &'static str) -> (u64, bool) {
     let record = Some(Record { value: value.into(), ..Record::default() });
-    let request = ProduceRequest { record, producer_id, sequence, ..ProduceRequest::default() };
+    let request = ProduceRequest { record, producer_id, sequence: Some(sequence), ..ProduceRequest::default() };
     let mut client = LogClient::new(channel(&agent.rpc_addr().to_string()).unwrap());
     let produced = clock::timeout(SOON, client.produce(request)).await.expect("soon").unwrap().into_inner();
     (produced.offset, produced.repeated)

@@ -52,7 +52,7 @@ fn records(values: &[&str]) -> ProduceRequest {
 }
 
 fn by(producer_id: u64, sequence: u32, values: &[&str]) -> ProduceRequest {
-    ProduceRequest { producer_id, sequence, ..records(values) }
+    ProduceRequest { producer_id, sequence: Some(sequence), ..records(values) }
 }
 
 fn set(change: TopicChange) -> SetTopicRequest {

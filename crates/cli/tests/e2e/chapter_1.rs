@@ -55,6 +55,8 @@ fn invalid_input_is_400_and_names_the_mistake_and_its_place() {
         assert_eq!((answer.status, error["code"].as_str()), (400, Some("INVALID_ARGUMENT")), "{method} {body:?}");
         assert!(error["message"].as_str().unwrap().contains(wanted), "{method} {body:?}: {error}");
     }
+    let elsewhere = node.curl("POST", "/?topic=orders", r#"{"record":{"value":"aGk="}}"#);
+    assert_eq!(elsewhere.error()["reason"], "UNKNOWN_PARAMETER");
     let place = node.curl("POST", "/", "{\"record\":\n {\"valeu\":\"\"}}").error();
     assert_eq!([&place["line"], &place["column"]], [2, 9]);
     assert_eq!(node.curl("GET", "/", r#"{"offset":0}"#).error()["next"], 0, "nothing of it went in");

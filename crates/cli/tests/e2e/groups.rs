@@ -5,6 +5,7 @@ use crate::node::{Node, SOON, text};
 use crate::process::{LogFile, Process};
 use crate::topics::{follow, followed};
 use crate::typed::User;
+use seedlog_client::{ApiError, Error};
 use serde_json::{Value, json};
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
@@ -203,6 +204,16 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     user.must("consume -t default -g g");
     user.must("group delete g -t t --yes");
     assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");
+}
+
+#[tokio::test]
+async fn a_group_that_does_not_exist_is_not_deleted_with_a_success() {
+    let (node, _user) = start(&[]);
+    let client = seedlog_client::Client::connect(&node.rpc).unwrap();
+    for topic in [None, Some("t")] {
+        let refused = client.delete_group("typo", topic).await.unwrap_err();
+        assert!(matches!(refused, Error::Server(ApiError::UnknownGroup { .. })), "{refused:?}");
+    }
 }
 
 #[test]

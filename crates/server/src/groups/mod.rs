@@ -138,8 +138,12 @@ impl Service {
         let deleted = match &request.topic {
             Some(name) => {
                 let topic = self.open(Action::Consume, name)?.confirmed(None).await?.id();
-                let partitions = self.monitor().groups().1.get(topic).map(|topic| topic.partitions.to_vec());
-                let partitions = partitions.unwrap_or_default();
+                let (groups, topics) = self.monitor().groups();
+                if groups.get(&request.group).is_none() {
+                    return Err(ApiError::UnknownGroup { name: request.group.clone() });
+                }
+                let partitions = topics.get(topic).map(|topic| topic.partitions.to_vec()).unwrap_or_default();
+                drop((groups, topics));
                 let _counted = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
                 group.commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect()).await
             }

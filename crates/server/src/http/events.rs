@@ -36,6 +36,10 @@ pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "s
 /// The time after which a silent stream sends a comment, so that proxies do not close the connection.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
+fn at_offset(request: ConsumeRequest, offset: u64) -> ConsumeRequest {
+    ConsumeRequest { start: Start::Offset.into(), offset, start_time_ms: 0, ..request }
+}
+
 /// The `call` ends with the stream of events.
 pub async fn tail(
     mut service: Service,
@@ -50,7 +54,7 @@ pub async fn tail(
     if let Some(Seen { offset, cluster, topic_id, record }) = &seen {
         let offset = offset + u64::from(*record != Known::Next);
         service = service.expecting(Some(cluster));
-        request = ConsumeRequest { start: Start::Offset.into(), offset, topic_id: Some(*topic_id), ..request };
+        request = ConsumeRequest { topic_id: Some(*topic_id), ..at_offset(request, offset) };
     }
     let reader = Reader::open(&service, &request).await?;
     if let Some(seen) = &seen {
@@ -61,7 +65,8 @@ pub async fn tail(
     let is_latest = request.start() == Start::Latest;
     let is_past = request.start() == Start::Time && request.start_time_ms <= clock::wall_ms().cast_signed();
     if is_latest || is_past || (request.start() == Start::Earliest && first == next) {
-        request = ConsumeRequest { start: Start::Offset.into(), offset: reader.start(&request).await?, ..request };
+        let offset = reader.start(&request).await?;
+        request = at_offset(request, offset);
     }
     let cluster = shown_cluster_id(service.cluster_id());
     let waits = seen.is_none() && (is_latest || (request.start() == Start::Offset && request.offset >= next));

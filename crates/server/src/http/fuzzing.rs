@@ -37,8 +37,7 @@ pub fn http(input: &[u8]) {
 
 fn queries(query: &str) {
     for (path, _, endpoint) in ROUTES {
-        let Some(known) = endpoint.parameters() else { continue };
-        match Query::parse(Some(query), known) {
+        match Query::parse(Some(query), endpoint.parameters()) {
             Ok(query) => {
                 let limits = Limits::default();
                 assert!(records::wait(&query, &limits).as_millis() <= u128::from(limits.wait_ms_max), "{path}");

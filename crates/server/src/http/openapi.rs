@@ -63,8 +63,7 @@ mod tests {
                 .collect();
             let (_, _, endpoint) =
                 ROUTES.iter().find(|(at, takes, _)| *at == path && takes.as_str() == method).unwrap();
-            let known = endpoint.parameters().unwrap_or_default();
-            assert_eq!(described, known.iter().copied().collect(), "{method} {path}");
+            assert_eq!(described, endpoint.parameters().iter().copied().collect(), "{method} {path}");
         }
     }
 

@@ -216,22 +216,13 @@ pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
         }
     };
     let producer_id = parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?;
-    let (sequence, producer_epoch) = (parsed.sequence.number(), parsed.producer_epoch.number());
-    // The service cannot tell a missing field from 0. It would take a new record for a repeat, or append a repeat again.
-    let alone = |field: &str, what| Err(BadBody::Field { field: field.to_owned(), what }.into());
-    match (producer_id, sequence, producer_epoch) {
-        (1.., None, _) => return alone("producer_id", "is set without sequence, which counts its records from 0"),
-        (0, Some(_), _) => return alone("sequence", "is set without producer_id"),
-        (0, _, Some(_)) => return alone("producer_epoch", "is set without producer_id"),
-        _ => {}
-    }
     Ok(ProduceRequest {
         record,
         records,
         expected_offset: parsed.expected_offset.number(),
         producer_id,
-        sequence: sequence.unwrap_or(0),
-        producer_epoch: producer_epoch.unwrap_or(0),
+        sequence: parsed.sequence.number(),
+        producer_epoch: parsed.producer_epoch.number().unwrap_or(0),
         partition: parsed.partition.number(),
         fencing_token: parsed.fencing_token.number(),
         ..ProduceRequest::default()
@@ -321,7 +312,7 @@ mod tests {
             records: vec![first, second],
             expected_offset: Some(0),
             producer_id: i64::MAX as u64,
-            sequence: 4,
+            sequence: Some(4),
             producer_epoch: 5,
             partition: Some(6),
             fencing_token: Some(2),
@@ -373,9 +364,6 @@ mod tests {
             (r#"{"records":{"value":""}}"#, "invalid type: map, expected a sequence"),
             (r#"{"record":{"value":""},"producer_id":"0"}"#, "producer_id is not an id from POST /v1/producers"),
             (r#"{"record":{"value":""},"producer_id":7}"#, "expected a string"),
-            (r#"{"record":{"value":""},"producer_id":"7"}"#, "producer_id is set without sequence"),
-            (r#"{"record":{"value":""},"sequence":0}"#, "sequence is set without producer_id"),
-            (r#"{"record":{"value":""},"producer_epoch":0}"#, "producer_epoch is set without producer_id"),
             (r#"{"records":[["aGk="]]}"#, "invalid type: sequence, expected an object"),
             (r#"{"record":{"value_text":"\ud800"}}"#, "at line 1, column"),
         ];

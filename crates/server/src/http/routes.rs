@@ -95,17 +95,16 @@ pub static ROUTES: &[(&str, Method, Endpoint)] = &[
 ];
 
 impl Endpoint {
-    /// The names of the endpoint's query parameters. None: the endpoint is of chapter 1 and ignores the query.
-    pub(super) fn parameters(self) -> Option<&'static [&'static str]> {
+    /// The names of the endpoint's query parameters.
+    pub(super) fn parameters(self) -> &'static [&'static str] {
         match self {
-            Endpoint::ProduceOne | Endpoint::ConsumeOne => None,
-            Endpoint::Consume => Some(records::PARAMETERS),
-            Endpoint::Tail => Some(events::PARAMETERS),
-            Endpoint::DescribeTopic => Some(&["topic_id", "producer_id"]),
-            Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => Some(&["topic_id"]),
-            Endpoint::Metrics | Endpoint::GetOffsets => Some(&["topic"]),
-            Endpoint::ListGroups => Some(&["after"]),
-            _ => Some(&[]),
+            Endpoint::Consume => records::PARAMETERS,
+            Endpoint::Tail => events::PARAMETERS,
+            Endpoint::DescribeTopic => &["topic_id", "producer_id"],
+            Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => &["topic_id"],
+            Endpoint::Metrics | Endpoint::GetOffsets => &["topic"],
+            Endpoint::ListGroups => &["after"],
+            _ => &[],
         }
     }
 
@@ -210,10 +209,7 @@ async fn serve(
     if service.acl().is_some() && service.caller().identity.is_none() && !endpoint.is_for_monitoring() {
         return Err(Failure::OnlyWithTls { rpc_addr: service.rpc_addr().to_owned() });
     }
-    let query = match endpoint.parameters() {
-        Some(known) => Query::parse(parts.uri.query(), known)?,
-        None => Query::default(),
-    };
+    let query = Query::parse(parts.uri.query(), endpoint.parameters())?;
     if endpoint.takes_body() {
         service.open_status()?;
     }
