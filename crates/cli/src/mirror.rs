@@ -147,6 +147,7 @@ fn failed(error: MirrorError) -> Failure {
             "; name the other topics with --topic, or use a destination without this topic's records"
         }
         MirrorError::MirroredBack { .. } => "; name the other topics with --topic",
+        MirrorError::Fenced { .. } => "; see --fencing-token",
         MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits, and --fencing-token",
         _ => "",
     };

@@ -1,7 +1,9 @@
 //! A topic of the source and its copy, and whether the mirror may continue this copy. This module does no I/O.
 
 use super::error::MirrorError;
-use seedlog_api::v1::{Partition, Topic};
+use crate::error::Error;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{Fencing, Partition, Topic};
 use std::ops::Range;
 
 /// How far the copy of one partition is.
@@ -70,6 +72,16 @@ impl Pair {
     pub fn is_unused_default(&self) -> bool {
         let is_mirrored = self.copy.as_ref().is_some_and(|copy| !copy.mirror_of.is_empty());
         self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source) && !is_mirrored
+    }
+
+    /// Checks the mirror's fencing token as the log does for records. Settings and committed offsets have no fence.
+    pub fn check_fence(&self, given: Option<u64>) -> Result<(), MirrorError> {
+        let Fencing { token: current, required } = self.copy.as_ref().and_then(|it| it.fencing).unwrap_or_default();
+        if given.map_or(required, |token| token < current) {
+            let error = Error::Server(ApiError::Fenced { given, current });
+            return Err(MirrorError::Fenced { topic: self.source.name.clone(), error });
+        }
+        Ok(())
     }
 
     /// Checks all but the records. `claimed` is the id of the copy that this run of the mirror has written to.

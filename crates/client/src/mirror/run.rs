@@ -64,6 +64,7 @@ impl Mirror {
             None => run.first_ends.insert(self.first_ends().await?),
         };
         let (status, mut pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
+        pairs.iter().try_for_each(|pair| pair.check_fence(self.options.fencing_token))?;
         self.locked().lag = Some(status.lag());
         if !std::mem::replace(&mut run.is_compared, true) {
             report(News::Began(status));

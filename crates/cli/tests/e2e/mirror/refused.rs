@@ -201,6 +201,21 @@ fn a_copy_without_records_in_a_partition_is_no_new_copy_and_a_fenced_mirror_dele
 }
 
 #[test]
+fn a_fenced_mirror_without_records_to_copy_fails_and_moves_no_group() {
+    let (a, b) = (Node::start_with(&[]), Node::start_with(&[]));
+    at(&a, "produce -t t -m a0 -m a1");
+    at(&a, "consume -t t -g g -n 1");
+    once(&a, &b, &["--fencing-token", "1"]);
+    at(&a, "consume -t t -g g");
+    at(&b, "topic fence t 2 --required");
+    for flags in [&["--fencing-token", "1"][..], &[]] {
+        has(&refusal(&a, &b, flags), "excludes this mirror");
+    }
+    assert_eq!(at(&b, "consume -t t -g g"), "a1\n");
+    once(&a, &b, &["--fencing-token", "2"]);
+}
+
+#[test]
 fn a_single_copy_that_is_interrupted_does_not_report_success() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     silent.set_nonblocking(true).unwrap();
