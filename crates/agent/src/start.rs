@@ -154,11 +154,13 @@ async fn start_node(
         drop(seedlog_runtime::spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
     }
     if begins && config.bootstrap_expect.len() > 1 {
+        node.refuse_forwarded(true);
         endpoints.serve_while_starting(|services| seedlog_raft::add_peer_service(services, node.clone()));
         select! {
             () = wait_for_founders(config, &node, &endpoints) => {}
             _ = node.stopped() => {}
         }
+        node.refuse_forwarded(false);
     }
     let gossip_view: seedlog_server::Gossip = match &gossip {
         Some(gossip) => {
@@ -178,7 +180,8 @@ async fn start_node(
 }
 
 /// The first founder begins the cluster as its only voter, and would acknowledge records that only its own disk has. So
-/// a cluster that never had a record serves only when a majority of the expected nodes votes.
+/// a cluster that never had a record serves only when a majority of the expected nodes votes. This holds for the
+/// clients of the founder, and for the writes that the other nodes forward.
 async fn wait_for_founders(config: &Config, node: &Node, endpoints: &Endpoints) {
     let mut changes = node.membership().changes();
     loop {

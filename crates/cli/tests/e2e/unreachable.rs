@@ -4,6 +4,8 @@ use crate::cluster::{free_ports, signal, within};
 use crate::node::{SOON, must, run, seedlog, text};
 use crate::preloaded::Preloaded;
 use crate::process::Process;
+use seedlog_client::{ApiError, Client, Error, Record};
+use std::path::Path;
 
 #[test]
 fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
@@ -51,21 +53,42 @@ fn nodes_whose_names_do_not_resolve_form_a_cluster_and_status_says_that_it_works
     assert!(text(&status.stdout).contains("2 alive and not reachable from here"), "{status:?}");
 }
 
+/// Starts the founders n0, n1 and so on. Only the first `reachable` ones can be called. Returns their addresses, too.
+fn founders(dir: &Path, count: usize, reachable: usize) -> Vec<(String, Process)> {
+    let ports: Vec<u16> = (0..count).map(|_| free_ports().0).collect();
+    let gossip: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{}", port + 1)).collect();
+    let names: Vec<String> = (0..count).map(|at| format!("n{at}")).collect();
+    let start = |at: usize| {
+        let mut agent = seedlog(&["agent", "--http-addr=none", "--bootstrap-expect", &names.join(","), "--data-dir"]);
+        agent.arg(dir.join(&names[at])).args(["--bind-addr", &gossip[at], "--start-join-addrs", &gossip.join(",")]);
+        if at >= reachable {
+            // The nodes listen on 127.0.0.1, so gossip passes and calls at this host are refused.
+            agent.args(["--advertise-host=127.0.0.2", "--advertise-ip=127.0.0.1"]);
+        }
+        agent.args(["--node-name", &names[at], "--rpc-port", &ports[at].to_string()]);
+        (format!("127.0.0.1:{}", ports[at]), Process::start("founder", &mut agent))
+    };
+    (0..count).map(start).collect()
+}
+
 #[test]
 fn a_founder_that_reaches_no_other_founder_takes_no_records() {
-    let ports = [(); 3].map(|()| free_ports().0);
-    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let gossip = ports.map(|port| format!("127.0.0.1:{}", port + 1));
-    let _nodes = [0, 1, 2].map(|at| {
-        let mut agent = seedlog(&["agent", "--http-addr=none", "--bootstrap-expect=n0,n1,n2", "--data-dir"]);
-        agent.arg(dirs[at].path()).args(["--bind-addr", &gossip[at], "--start-join-addrs", &gossip.join(",")]);
-        // The nodes listen on 127.0.0.1, so gossip passes and calls at this host are refused.
-        agent.args(["--advertise-host=127.0.0.2", "--advertise-ip=127.0.0.1"]);
-        Process::start("founder", agent.args([format!("--node-name=n{at}"), format!("--rpc-port={}", ports[at])]))
-    });
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = founders(dir.path(), 3, 0);
     within(SOON, || {
-        let produced = run(&["produce", "--timeout=1s", "--addr", &format!("127.0.0.1:{}", ports[0])], b"a\n");
+        let produced = run(&["produce", "--timeout=1s", "--addr", &nodes[0].0], b"a\n");
         assert!(!produced.status.success());
         text(&produced.stderr).contains("waits until n1, n2 of --bootstrap-expect vote").then_some(())
     });
+}
+
+#[tokio::test]
+async fn a_founder_takes_no_forwarded_records_before_a_majority_of_the_founders_votes() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = founders(dir.path(), 4, 2);
+    let (follower, process) = &nodes[1];
+    within(SOON, || process.log.read().contains("leads, in term").then_some(()));
+    within(SOON, || process.log.read().contains("serves gRPC").then_some(()));
+    let refused = Client::connect(follower).unwrap().produce(vec![Record::default()]).await.unwrap_err();
+    assert!(matches!(refused, Error::Server(ApiError::NoLeader | ApiError::NotReady { .. })), "{refused:?}");
 }

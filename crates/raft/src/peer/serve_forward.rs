@@ -5,6 +5,7 @@ use crate::error::ProduceError;
 use crate::journal::from_wire;
 use crate::node::Node;
 use crate::produce::Pending;
+use crate::types::purpose;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
@@ -14,6 +15,7 @@ use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
 use seedlog_trace::{Call, Kind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -108,5 +110,9 @@ async fn propose(
         // again.
         return Err(ProduceError::NotLeader { leader: None });
     };
+    // The empty trim passes, which a node that has lost entries needs before it can vote.
+    if node.group.refuses_forwarded.load(Ordering::Relaxed) && purpose(command, &payload).is_some() {
+        return Err(ProduceError::NotLeader { leader: None });
+    }
     node.propose_here(call, command, payload).await
 }
