@@ -16,7 +16,7 @@ pub mod progress;
 pub mod raft;
 pub mod readiness;
 mod recovery;
-mod retention;
+pub mod retention;
 pub mod served;
 pub mod space;
 pub mod stalled_disk;

@@ -46,9 +46,14 @@ fn kept_bytes_max(history: &History, limit: &Limit, at_ns: u64) -> u64 {
         Outcome::Unknown => true,
         Outcome::Refused => false,
     };
-    let accepted = history.produces.iter().filter(|call| call.called_ns <= at_ns).filter(is_kept);
-    let bytes = |values: &[Vec<u8>]| values.iter().map(|value| OVERHEAD_BYTES + value.len()).sum::<usize>();
-    accepted.map(|call| (OVERHEAD_BYTES + bytes(&call.values)) as u64).sum()
+    let until_ns = limit.ended_ns.map_or(at_ns, |ended_ns| ended_ns.min(at_ns));
+    let accepted = history.produces.iter().filter(|call| call.called_ns <= until_ns).filter(is_kept);
+    accepted.map(|call| bytes_max_of(call.values.iter().map(Vec::len))).sum()
+}
+
+/// The most bytes that a batch with values of these lengths takes in a segment.
+pub fn bytes_max_of(lengths: impl IntoIterator<Item = usize>) -> u64 {
+    (OVERHEAD_BYTES + lengths.into_iter().map(|length| OVERHEAD_BYTES + length).sum::<usize>()) as u64
 }
 
 /// Whether the record that was produced at `called_ns` may have exceeded the limit while the limit was in force.

@@ -52,6 +52,7 @@ impl Default for Workload {
             late_tails: 0,
             slow_tails: 0,
             refused_writers: 0,
+            trimming_writers: 0,
             record_bytes_max: 512,
             batch_records_max: 4,
             burst_calls: 1,
@@ -135,6 +136,7 @@ mod tests {
             late_tails = 0
             slow_tails = 0
             refused_writers = 0
+            trimming_writers = 0
             record_bytes_max = 512
             batch_records_max = 4
             burst_calls = 1

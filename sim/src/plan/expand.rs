@@ -126,6 +126,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         late_tails: 1,
         slow_tails: u32::from(keyed(seed, &["plan".into(), "workload".into(), "slow tails".into()]).random_bool(0.15)),
         refused_writers: 0,
+        trimming_writers: 0,
         record_bytes_max: 1 << rng.random_range(5..=12),
         batch_records_max: rng.random_range(1..=8),
         burst_calls: if has_large_batches { 4 } else { 1 },

@@ -14,7 +14,7 @@ use seedlog_runtime::rng::keyed;
 
 type Focus = fn(&mut Plan, &mut ChaCha12Rng);
 
-const OF_A_NODE: [Focus; 5] = [aging_records, filling_disk, failing_purge, slow_node, old_topic];
+const OF_A_NODE: [Focus; 6] = [aging_records, filling_disk, failing_purge, slow_node, old_topic, limit_after_a_trim];
 const OF_A_CLUSTER: [Focus; 9] = [
     stalled_leader,
     lost_entries,
@@ -245,4 +245,10 @@ fn slow_node(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.trouble_ms = 3_000;
     let step_ms_max = rng.random_range(100..=300);
     plan.then(Target::Leader, Fault::SlowDisk { for_ms: 6_000, step_ms_max, power_seed: None }, 6_000);
+}
+
+/// The only writer knows how much the partition has, and sets a size limit just above it.
+fn limit_after_a_trim(plan: &mut Plan, _: &mut ChaCha12Rng) {
+    (plan.config.segment_bytes_max, plan.topics, plan.trouble_ms) = (32 << 10, Topics::default(), 10_000);
+    plan.workload = Workload { producers: 0, exactly_once: 0, trimming_writers: 1, ..Workload::default() };
 }

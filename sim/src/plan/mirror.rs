@@ -46,8 +46,11 @@ impl Plan {
     /// Whether the log may be trimmed during the run.
     pub fn trims(&self) -> bool {
         let trimming = |kind: &str| TRIMMING.contains(&kind);
-        let Workload { trim_ms_mean, retention_ms_mean, .. } = self.workload;
-        trim_ms_mean > 0 || retention_ms_mean > 0 || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
+        let Workload { trim_ms_mean, retention_ms_mean, trimming_writers, .. } = self.workload;
+        trim_ms_mean > 0
+            || retention_ms_mean > 0
+            || trimming_writers > 0
+            || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
     }
 
     pub(super) fn mirrored(mut self) -> Plan {
@@ -72,6 +75,7 @@ impl Plan {
             fetchers: rng.random_range(0..=1),
             appenders: 0,
             slow_tails: 0,
+            trimming_writers: 0,
             fencers: 0,
             trim_ms_mean: 0,
             retention_ms_mean: 0,

@@ -142,6 +142,8 @@ pub struct Workload {
     pub slow_tails: u32,
     /// Clients that send large batches whose condition never holds.
     pub refused_writers: u32,
+    /// Clients that trim their records, and then set a size limit that the remaining ones just keep.
+    pub trimming_writers: u32,
     pub record_bytes_max: u32,
     pub batch_records_max: u32,
     /// Producers with a stream make this many calls at once.

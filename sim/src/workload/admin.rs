@@ -119,16 +119,9 @@ pub async fn retention(maker: Maker) {
         };
         let first_of = |place: &Place| world.agents().iter().map(|(_, agent)| range(agent, *place).0).max();
         let firsts_before: Vec<_> = places.iter().map(first_of).collect();
-        let Retention { bytes_max, age_ms_max } = retention;
-        let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
-        world.lock().history.each_of(place.topic_id, |history| history.limits.push(limit.clone()));
-        let answer = caller.client().set_topic(change_to(retention)).await.map(drop);
-        if answer.is_ok() {
-            world.lock().history.each_of(place.topic_id, |history| history.limit_confirmed(now_ns()));
-        }
-        world.event(format!("retention {retention:?} of {}: {answer:?}", place.topic));
+        let is_confirmed = set_retention(world, &mut caller, place, retention).await;
         let alone = sure && before == Retention::default() && plan.workload.trim_ms_mean == 0;
-        (sure, before) = (sure && answer.is_ok(), retention);
+        (sure, before) = (sure && is_confirmed, retention);
         // Long enough for the retention to take effect if nothing delays it.
         let aging_ms = if retention.age_ms_max > 0 { rng.random_range(4_000..=10_000) } else { 0 };
         madsim::time::sleep(Duration::from_millis(1_500 + aging_ms)).await;
@@ -155,6 +148,19 @@ pub async fn retention(maker: Maker) {
             world.complain("acked survives", what);
         }
     }
+}
+
+/// Notes the retention and its answer. Returns whether the answer confirmed it.
+pub(super) async fn set_retention(world: &World, caller: &mut Caller, place: Place, retention: Retention) -> bool {
+    let Retention { bytes_max, age_ms_max } = retention;
+    let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
+    world.lock().history.each_of(place.topic_id, |history| history.limits.push(limit.clone()));
+    let answer = caller.client().set_topic(change_to(retention)).await.map(drop);
+    if answer.is_ok() {
+        world.lock().history.each_of(place.topic_id, |history| history.limit_confirmed(now_ns()));
+    }
+    world.event(format!("retention {retention:?} of {}: {answer:?}", place.topic));
+    answer.is_ok()
 }
 
 /// Removes the retention for good.

@@ -29,6 +29,7 @@ pub mod restored;
 mod resumer;
 mod slow_tail;
 mod topics;
+mod trimming_writer;
 mod upgrader;
 #[cfg(madsim)]
 mod window;
@@ -98,6 +99,7 @@ pub struct Clients {
     late_tails: Vec<NodeHandle>,
     slow_tails: Vec<NodeHandle>,
     refused_writers: Vec<NodeHandle>,
+    trimming_writers: Vec<NodeHandle>,
     kafka_producers: Vec<NodeHandle>,
     kafka_readers: Vec<NodeHandle>,
     /// Those of [`Workload::members`](crate::plan::Workload::members), the patient ones, and those that speak Kafka's protocol.
@@ -167,6 +169,7 @@ const OLD_TOPIC: u32 = 750;
 const LATE: u32 = 800;
 const SLOW_TAILS: u32 = 820;
 const REFUSED_WRITERS: u32 = 830;
+const TRIMMING_WRITERS: u32 = 840;
 const KAFKA_PRODUCERS: u32 = 640;
 const KAFKA_READERS: u32 = 660;
 #[cfg(madsim)]
@@ -217,6 +220,7 @@ impl Clients {
             late_tails: nodes("late-tail", LATE, workload.late_tails),
             slow_tails: nodes("slow-tail", SLOW_TAILS, workload.slow_tails),
             refused_writers: nodes("refused-writer", REFUSED_WRITERS, workload.refused_writers),
+            trimming_writers: nodes("trimming-writer", TRIMMING_WRITERS, workload.trimming_writers),
             kafka_producers: nodes("kafka-producer", KAFKA_PRODUCERS, workload.kafka_producers),
             kafka_readers: nodes("kafka-reader", KAFKA_READERS, workload.kafka_readers),
             #[cfg(madsim)]
@@ -244,6 +248,7 @@ impl Clients {
             &self.resumers,
             &self.slow_tails,
             &self.refused_writers,
+            &self.trimming_writers,
             &self.kafka_producers,
             &self.kafka_readers,
         ]);
@@ -365,6 +370,9 @@ impl Clients {
         }
         for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
             writing.push(node.spawn(busy(client).write(appender::be_refused)));
+        }
+        for (client, node) in (TRIMMING_WRITERS..).zip(&self.trimming_writers) {
+            writing.push(node.spawn(busy(client).write(trimming_writer::work)));
         }
         for (client, node) in (LATE..).zip(&self.late_tails) {
             reading.push(node.spawn(spread(client).read(late::begin)));

@@ -1,0 +1,40 @@
+//! A writer that trims inside a segment, and then sets a size limit that the remaining records just keep.
+
+use super::*;
+use crate::checks::retention::bytes_max_of;
+use seedlog_client::Retention;
+
+const RECORDS_OF_A_SEGMENT: u64 = 8;
+
+/// Only the deleted records exceed the limit, so the check *retention* allows the leader no trim.
+pub async fn work(mut maker: Maker) {
+    let (world, place, client) = (maker.world.clone(), maker.place, maker.client);
+    let bytes = (maker.plan.config.segment_bytes_max / RECORDS_OF_A_SEGMENT) as usize;
+    let mut caller = maker.caller();
+    while !maker.is_over() {
+        maker.pause().await;
+        for _ in 0..3 * RECORDS_OF_A_SEGMENT {
+            let (call, record) = producer::single(&world, place, bytes, Produce { client, ..Produce::default() });
+            let answer = caller.client().produce(vec![record]).await;
+            answered(&world, client, call, &answer);
+            if answer.is_err() {
+                caller.failed();
+                break;
+            }
+        }
+        let kept = RECORDS_OF_A_SEGMENT + maker.rng.random_range(1..=RECORDS_OF_A_SEGMENT);
+        let first_offset = world.lock().history[place].acked_next_offset().saturating_sub(kept);
+        let trim = async { caller.client().trim(first_offset).await.map_err(|error| error.to_string()) };
+        if !admin::noted(&world, place, first_offset, trim).await {
+            continue;
+        }
+        // The history must have the new start before the limit.
+        world.starts_at(place);
+        maker.pause().await;
+        let retention = Retention { bytes_max: kept * bytes_max_of([bytes]), age_ms_max: 0 };
+        admin::set_retention(&world, &mut caller, place, retention).await;
+        // The leader applies the limits once a second.
+        madsim::time::sleep(Duration::from_millis(1_200)).await;
+        admin::set_retention(&world, &mut caller, place, Retention::default()).await;
+    }
+}
