@@ -14,8 +14,11 @@ pub async fn work(mut maker: Maker) {
     while !maker.is_over() {
         maker.pause().await;
         for _ in 0..3 * RECORDS_OF_A_SEGMENT {
-            let (call, record) = producer::single(&world, place, bytes, Produce { client, ..Produce::default() });
-            let answer = caller.client().produce(vec![record]).await;
+            // No codec shortens random bytes.
+            let value: Vec<u8> = (0..bytes).map(|_| maker.rng.random()).collect();
+            let noted = Produce { client, values: vec![value.clone()], called_ns: now_ns(), ..Produce::default() };
+            let call = world.calls(place, noted);
+            let answer = caller.client().produce(vec![Record { value: value.into(), ..Record::default() }]).await;
             answered(&world, client, call, &answer);
             if answer.is_err() {
                 caller.failed();
