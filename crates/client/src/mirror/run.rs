@@ -145,7 +145,8 @@ impl Mirror {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let (topic, partition) = (status.topic.clone(), status.partition);
         // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
-        if !(is_new_copy && status.destination.is_empty()) && !self.options.skip_trimmed {
+        let loses_nothing = is_new_copy && status.destination.is_empty();
+        if !loses_nothing && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.
