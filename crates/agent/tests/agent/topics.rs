@@ -54,7 +54,7 @@ async fn a_first_write_creates_its_topic_and_a_refused_one_does_not() {
         ProduceRequest { expected_offset: Some(1), ..to("orders") },
         ProduceRequest { expected_offset: Some(0), mirror: true, ..to("orders") },
         ProduceRequest { topic_id: Some(1), ..to("orders") },
-        ProduceRequest { producer_id: 7, ..to("orders") },
+        ProduceRequest { producer_id: 7, sequence: Some(0), ..to("orders") },
     ] {
         let refused = facts(log.produce(request).await.unwrap_err());
         assert_eq!(agent.node().monitor().topics().len(), 1, "{refused}");
@@ -93,9 +93,10 @@ async fn keys_choose_the_partition_and_each_partition_returns_its_own_compressed
     }
     let required = ApiError::PartitionRequired { name: "orders".into(), partitions: 2 };
     assert_eq!(facts(log.consume(from("orders")).await.unwrap_err()), required);
-    for request in
-        [ProduceRequest { expected_offset: Some(2), ..to("orders") }, ProduceRequest { producer_id: 7, ..to("orders") }]
-    {
+    for request in [
+        ProduceRequest { expected_offset: Some(2), ..to("orders") },
+        ProduceRequest { producer_id: 7, sequence: Some(0), ..to("orders") },
+    ] {
         assert_eq!(facts(log.produce(request).await.unwrap_err()), required);
     }
     agent.shutdown().await;
