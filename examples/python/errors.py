@@ -23,7 +23,7 @@ def main(addresses: str) -> None:
         "an offset that is taken": lambda: log.produce("errors", [record], expected_offset=first.offset),
         "a sequence too far": lambda: log.produce("errors", [record], producer_id=producer, sequence=99),
         "an old sequence": lambda: log.produce("errors", [record], producer_id=producer, sequence=1),
-        "an invented producer": lambda: log.produce("errors", [record], producer_id=7),
+        "an invented producer": lambda: log.produce("errors", [record], producer_id=7, sequence=0),
     }
     for what, mistake in mistakes.items():
         try:
