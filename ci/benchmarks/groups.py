@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import table
-from nodes import SEEDLOG, Cluster, until
+from fixtures import STABLE_LEADER, SeedlogCluster, until
 
 ROUNDS, RECORDS, GROUPS, MEMBERS = 7, 1_500_000, 100, 10
 JOIN, HEARTBEAT, SYNC, COMMIT = 11, 12, 14, 8
@@ -64,10 +64,10 @@ def seconds(*command: object) -> float:
     return time.monotonic() - began
 
 
-def reading(cluster: Cluster) -> None:
+def reading(cluster: SeedlogCluster) -> None:
     cluster.seedlog("bench", f"--addr={cluster.nodes[0].address}", "--mode=batch", "-t", "read", "--partitions=6",
                     "--size=200", f"--count={RECORDS}", "--warm-up=0")  # fmt: skip
-    own = [SEEDLOG, "consume", f"--addr={cluster.brokers}", "-t", "read", "--follow", "-n"]
+    own = [cluster.program, "consume", f"--addr={cluster.brokers}", "-t", "read", "--follow", "-n"]
     kcat = ["kcat", "-q", "-b", cluster.brokers, "-Xauto.offset.reset=earliest", "-Xqueued.min.messages=10000000",
             "-Xqueued.max.messages.kbytes=1000000", "-c"]  # fmt: skip
     names = (f"readers-{number}" for number in itertools.count())
@@ -90,7 +90,7 @@ def reading(cluster: Cluster) -> None:
     table.row("the first record of a new group, with the start and the end of the command, s", firsts, most=1)
 
 
-def many_members(cluster: Cluster) -> None:
+def many_members(cluster: SeedlogCluster) -> None:
     leader, commits = cluster.wait_until_ready(), multiprocessing.Value("b", True, lock=False)
     cluster.seedlog("topic", "create", "wide", f"--partitions={MEMBERS}", "--max-bytes=10MiB")
 
@@ -134,5 +134,5 @@ def many_members(cluster: Cluster) -> None:
 resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
 table.head()
 for measure in reading, many_members:
-    with Cluster(3, ["--heartbeat-ms=500"]) as nodes:
+    with SeedlogCluster(3, [STABLE_LEADER]) as nodes:
         measure(nodes)

@@ -5,15 +5,15 @@ import os
 from collections import namedtuple
 
 import table
-from nodes import Cluster
-from old_topic import FLAGS, RECORD_BYTES, RECORDS, Beside, create_topics
+from fixtures import SeedlogCluster
+from relocation.workload import FLAGS, RECORD_BYTES, RECORDS, Beside, create_topics
 
 ROUNDS = int(os.environ.get("ROUNDS", 3))
 Run = namedtuple("Run", "rate p99 size relocated")
 
 
 def run(share: float, *flags: str) -> Run:
-    with Cluster(3, FLAGS) as cluster:
+    with SeedlogCluster(3, FLAGS) as cluster:
         leader = cluster.wait_until_ready()
         create_topics(cluster)
         beside = Beside(cluster, share)

@@ -1,4 +1,4 @@
-// Faults of the disk and the clock, for ci/soak, ci/chaos and ci/steps/prometheus: nodes preload this library. A fault
+// Faults of the disk and the clock, for ci/soak, ci/chaos and ci/suites/prometheus: nodes preload this library. A fault
 // lasts as long as the directory FAULTS has a file of its name:
 //   stall   syncs wait          fail   syncs fail
 //   slow    syncs take longer   full   the disk has next to no free space

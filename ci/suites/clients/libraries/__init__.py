@@ -1,0 +1,1 @@
+"""Adapters that give Kafka's client libraries one interface, so that a test can run with each of them."""

@@ -1,0 +1,83 @@
+"""confluent-kafka, which wraps librdkafka. `settings` are additional settings of the client, under its own names."""
+
+import contextlib
+import time
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+
+from .common import SECONDS_MAX, Record
+
+
+def tls(ca: str, cert: str, key: str) -> dict:
+    files = {"ssl.ca.location": ca, "ssl.certificate.location": cert, "ssl.key.location": key}
+    return {"security.protocol": "SSL", **files}
+
+
+def compressed(codec: str) -> dict:
+    return {"compression.type": codec}
+
+
+def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) -> list[int]:
+    """Returns the offsets that the client reports."""
+    producer = Producer({"bootstrap.servers": brokers, **settings})
+    reports = []
+    for key, value, headers, timestamp_ms in records:
+        producer.produce(
+            topic, value, key, headers=list(headers), timestamp=timestamp_ms, on_delivery=lambda *it: reports.append(it)
+        )
+    if producer.flush(SECONDS_MAX):
+        raise TimeoutError("some records have no report")
+    for error, _ in reports:
+        if error:
+            raise KafkaException(error)
+    return [message.offset() for _, message in reports]
+
+
+def consumer(brokers: str, settings: dict = {}):
+    """The client demands a group.id, also from a reader that joins no group."""
+    settings = {"bootstrap.servers": brokers, "group.id": "unused", "log_level": 3, **settings}
+    return contextlib.closing(Consumer(settings))
+
+
+def poll(reader: Consumer):
+    message = reader.poll(SECONDS_MAX)
+    if message is None:
+        raise TimeoutError("neither a record nor an error")
+    if message.error():
+        raise KafkaException(message.error())
+    return message
+
+
+def read(brokers: str, topic: str, count: int, settings: dict = {}) -> dict[int, Record]:
+    """The first records of partition 0, by their offsets."""
+    with consumer(brokers, settings) as reader:
+        reader.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+        messages = [poll(reader) for _ in range(count)]
+        return {
+            it.offset(): Record(it.key(), it.value(), tuple(it.headers() or ()), it.timestamp()[1]) for it in messages
+        }
+
+
+def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int | None]:
+    with consumer(brokers) as reader:
+        found = [reader.offsets_for_times([TopicPartition(topic, 0, it)], SECONDS_MAX)[0].offset for it in times_ms]
+        return [None if offset == -1 else offset for offset in found]
+
+
+def begin_transactions(brokers: str) -> None:
+    Producer({"bootstrap.servers": brokers, "transactional.id": "t", "log_level": 0}).init_transactions(SECONDS_MAX)
+
+
+def log_in(brokers: str) -> None:
+    errors = []
+    deadline = time.monotonic() + SECONDS_MAX
+    sasl = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": "u",
+        "sasl.password": "p",
+    }
+    producer = Producer({"bootstrap.servers": brokers, "error_cb": errors.append, "log_level": 0, **sasl})
+    while not errors and time.monotonic() < deadline:
+        producer.poll(0.05)
+    raise KafkaException(errors)

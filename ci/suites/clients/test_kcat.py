@@ -1,0 +1,67 @@
+"""kcat. Debian's build has an old librdkafka, which compresses only if the node announces Produce 0."""
+
+import json
+import subprocess
+
+import pytest
+
+from clients.libraries import native
+from clients.libraries.common import Record
+from clients.libraries.kcat import kcat
+from fixtures import running
+from fixtures.topics import CODECS, stored_codecs
+
+REPEATED_HEADERS = (("h", b"1"), ("h", b"2"))
+
+
+@pytest.fixture
+def dev_address(cluster, tmp_path):
+    """The address of `seedlog dev`, in the form that the README uses."""
+    command = [cluster.program, "dev", "--nodes=3", "--rpc-port=0", "--http-addr=127.0.0.1:0", "--output=json"]
+    with (tmp_path / "dev.log").open("w") as log, running(*command, stdout=subprocess.PIPE, stderr=log) as dev:
+        yield json.loads(dev.stdout.readline())["rpc_addr"].replace("127.0.0.1", "localhost")
+        dev.terminate()
+        dev.wait(60)
+
+
+def test_the_commands_of_the_readme_work_with_seedlog_dev(cluster, dev_address):
+    kcat(dev_address, "-P", "-t", "orders", input=b"hello\n")
+
+    assert kcat(dev_address, "-C", "-t", "orders", "-e") == b"hello\n"
+    assert cluster.seedlog("consume", "-t", "orders", "--addr", dev_address) == b"hello\n"
+
+
+@pytest.mark.parametrize("codec", CODECS)
+def test_kcat_compresses(cluster, topic, codec):
+    lines = b"".join(b"%d %s\n" % (number, b"x" * 500) for number in range(100))
+    kcat(cluster.brokers, "-P", "-t", topic, f"-Xcompression.codec={codec}", input=lines)
+
+    assert stored_codecs(cluster, topic) == {codec}
+    assert kcat(cluster.brokers, "-C", "-t", topic, "-c100") == lines
+    assert cluster.seedlog("consume", "-t", topic) == lines
+
+
+def test_kcat_writes_keys_tombstones_and_repeated_headers(cluster, topic):
+    kcat(cluster.brokers, "-P", "-t", topic, "-K:", "-Z", "-Hh=1", "-Hh=2", input=b"k:v\nk:\nv\n")
+
+    records = native.read_http(cluster, topic).values()
+    assert [(record.key, record.value) for record in records] == [(b"k", b"v"), (b"k", None), (None, b"v")]
+    assert {record.headers for record in records} == {REPEATED_HEADERS}
+
+
+@pytest.mark.parametrize(("start", "first_offset"), [("beginning", 0), ("s@3", 4), ("-1", 9)])
+def test_kcat_reads_what_grpc_writes_with_each_codec(cluster, topic, start, first_offset):
+    expected = []
+    for time_ms, codec in enumerate(CODECS, 1):
+        records = [Record(None, b"", REPEATED_HEADERS, time_ms), Record(b"", None, (), time_ms)]
+        native.write_grpc(cluster, topic, records, codec)
+        expected += [[None, "", ["h", "1", "h", "2"], time_ms], ["", None, None, time_ms]]
+
+    printed = map(json.loads, kcat(cluster.brokers, "-C", "-t", topic, "-e", "-J", "-o", start).splitlines())
+    actual = [[record["key"], record["payload"], record.get("headers"), record["ts"]] for record in printed]
+    assert actual == expected[first_offset:]
+
+
+def test_a_transaction_is_refused(cluster):
+    with pytest.raises(RuntimeError, match="seedlog has no transactions"):
+        kcat(cluster.brokers, "-P", "-t", "default", "-Xtransactional.id=t", input=b"hello\n")

@@ -1,0 +1,31 @@
+"""What seedlog lacks fails promptly, with an error that names it."""
+
+import pytest
+
+from clients.libraries import aio, confluent, kafka_python
+from clients.libraries.common import Record
+from clients.refusal import refused
+
+
+def test_transactions_are_refused(cluster, client):
+    with refused("seedlog has no transactions|TransactionalIdAuthorizationFailed"):
+        client.begin_transactions(cluster.brokers)
+
+
+def test_sasl_is_refused_with_the_reason_in_the_error(cluster):
+    with refused("seedlog has no SASL"):
+        confluent.log_in(cluster.brokers)
+
+
+@pytest.mark.parametrize("client", [kafka_python, aio], ids=["kafka-python", "aiokafka"])
+def test_sasl_is_refused_with_the_reason_in_the_client_log(cluster, client, caplog):
+    with caplog.at_level("ERROR"), refused("Unable to bootstrap"):
+        client.log_in(cluster.brokers)
+    assert "UnsupportedSaslMechanism" in caplog.text
+
+
+@pytest.mark.parametrize("mebibytes", [2, 9])
+def test_a_record_that_is_too_large_after_decompression_is_refused(cluster, topic, client, mebibytes):
+    limit = {"message.max.bytes" if client is confluent else "max_request_size": 16 << 20}
+    with refused("MSG_SIZE_TOO_LARGE|MessageSizeTooLarge"):
+        client.write(cluster.brokers, topic, [Record(value=bytes(mebibytes << 20))], client.compressed("zstd") | limit)

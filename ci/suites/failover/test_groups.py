@@ -1,0 +1,18 @@
+"""Consumer groups of each client, alone and mixed, while members and leaders fail."""
+
+import pytest
+
+from fixtures.groups.consumers import COOPERATIVE, EAGER
+from fixtures.groups.scenarios import check_leader_failures, check_member_failures
+
+MIXES = {consumer.name: [consumer] for consumer in EAGER + COOPERATIVE}
+MIXES |= {"mixed-eager": EAGER, "mixed-cooperative": COOPERATIVE}
+
+
+@pytest.mark.parametrize("mix", MIXES)
+def test_no_record_is_missed_while_members_fail(cluster, mix):
+    check_member_failures(cluster, MIXES[mix])
+
+
+def test_no_group_rebalances_while_leaders_fail(cluster):
+    check_leader_failures(cluster, list(MIXES.values()))

@@ -1,0 +1,76 @@
+"""A real Prometheus monitors three nodes with TLS under a small load. Requires root, to mount small disks."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from fixtures import SeedlogCluster, need, run, running
+from fixtures.background import repeating
+from fixtures.faults import enable_faults
+from prometheus.server import monitoring
+
+
+def pytest_addoption(parser):
+    parser.addoption("--healthy", type=int, default=10, metavar="SECONDS", help="how long to watch a healthy cluster")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def machine():
+    need("mount", "prometheus")
+    # On a busy machine, a healthy node would otherwise seem to be down.
+    os.nice(-10)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Each node has its own small disk, and its own copy of the certificates."""
+    cluster = SeedlogCluster(3, ["--segment-bytes-max=64KiB", "--reserve-bytes=64MiB"], policy="")
+    with contextlib.ExitStack() as mounts:
+        for node in cluster.nodes:
+            run("mount", "-t", "tmpfs", "-o", "size=160M", "tmpfs", node.directory)
+            mounts.callback(run, "umount", "--lazy", node.directory)
+
+            certs = shutil.copytree(cluster.certs, node.directory / "certs")
+            node.command = [argument.replace(str(cluster.certs), str(certs)) for argument in node.command]
+        enable_faults(cluster)
+
+        with cluster:
+            # With 1 MiB for each index, the log then takes a fifth of the disk.
+            cluster.seedlog("topic", "set", "default", "--max-bytes=2MiB", "--yes")
+            yield cluster
+
+
+@contextlib.contextmanager
+def client(cluster: SeedlogCluster, *arguments: str, line: bytes = b""):
+    """Feeds a command 100 lines a second. The command exits during a long outage, and is then started again."""
+    options = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+    process = None
+
+    def feed() -> None:
+        nonlocal process
+        if process is None or process.poll() is not None:
+            stack.close()
+            process = stack.enter_context(
+                running(cluster.program, *arguments, env=cluster.client_environment(), **options)
+            )
+            os.set_blocking(process.stdin.fileno(), False)
+
+        with contextlib.suppress(BrokenPipeError, BlockingIOError):
+            os.write(process.stdin.fileno(), line)
+
+    with contextlib.ExitStack() as stack, repeating(feed, 0.01):
+        yield
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster):
+    with (
+        client(cluster, "produce", line=b"x" * 200 + b"\n"),
+        client(cluster, "consume", "--follow", "--from=latest"),
+        client(cluster, "consume", "--follow", "--from=latest", "--group=readers"),
+        monitoring(cluster) as server,
+    ):
+        yield server

@@ -1,0 +1,99 @@
+"""Each alert fires on its real cause. The causes build on each other, and finally destroy the cluster."""
+
+import os
+import shutil
+from pathlib import Path
+
+from fixtures import Node, until
+from fixtures.background import repeating
+from fixtures.faults import injected
+from fixtures.seedlog_cluster import reports_ready
+
+
+def test_each_alert_fires_on_its_cause(cluster, prometheus):
+    leader = cluster.wait_until_ready()
+    second, third = [node for node in cluster.nodes if node is not leader]
+
+    cluster.seedlog("group", "seek", "idle", "--to=end", "--topic=default")
+    prometheus.wait_for_alert("SeedlogGroupLagGrows", "idle")
+
+    third.kill()
+    prometheus.wait_for_alert("SeedlogNodeDown", third)
+
+    degrade(cluster, prometheus, second)
+    lose_entries(cluster, prometheus, third)
+    fill_disk(cluster, prometheus, leader, third)
+    lose_quorum(prometheus, leader, second, third)
+    damage_log(cluster, prometheus, leader)
+
+    leader.kill()
+    segments(second)[-1].unlink()
+    second.start()
+    prometheus.wait_for_alert("SeedlogTailLost", second)
+
+    assert prometheus.fired == {rule["name"] for rule in prometheus.rules()}
+
+
+def segments(node: Node) -> list[Path]:
+    return sorted(node.data_directory.glob("groups/0/*.store"))
+
+
+def degrade(cluster, prometheus, node: Node) -> None:
+    certs = node.directory / "certs"
+    cluster.seedlog("certs", "issue", certs, "server", "--host=127.0.0.1", "--valid-for=1d", "--force")
+
+    policy = certs / "policy.csv"
+    valid_policy = policy.read_text()
+    policy.write_text("p, root\n")
+
+    with injected("slow", node), injected("clock", node):
+        for alert in "SeedlogDiskSlow", "SeedlogClockOffset", "SeedlogCertificateExpires", "SeedlogFileRejected":
+            prometheus.wait_for_alert(alert, node)
+    policy.write_text(valid_policy)
+
+
+def lose_entries(cluster, prometheus, node: Node) -> None:
+    """The node is down. It starts, acknowledges entries, and restarts with its old data."""
+    old_data = shutil.copytree(node.data_directory, cluster.directory / "old")
+    newest = segments(node)[-1]
+    node.start()
+    until("the node has new records", lambda: reports_ready(node) and segments(node)[-1] > newest)
+
+    node.kill()
+    shutil.rmtree(node.data_directory)
+    shutil.move(old_data, node.data_directory)
+    node.start()
+    prometheus.wait_for_alert("SeedlogEntriesSilentlyLost", node)
+    cluster.wait_until_ready()
+
+
+def fill_disk(cluster, prometheus, leader: Node, node: Node) -> None:
+    def occupy(size: int) -> None:
+        with (node.directory / "ballast").open("ab") as file:
+            os.posix_fallocate(file.fileno(), file.tell(), size)
+
+    with repeating(lambda: occupy(512 << 10), 0.2):
+        prometheus.wait_for_alert("SeedlogDiskFullSoon", node)
+
+    occupy(shutil.disk_usage(node.directory).free - (1 << 20))
+    cluster.seedlog("bench", f"--addr={leader.address}", "--count=2000", "--size=10", "--warm-up=0")
+    prometheus.wait_for_alert("SeedlogDiskFull", node)
+    prometheus.wait_for_alert("SeedlogFollowerBehind", node)
+
+
+def lose_quorum(prometheus, leader: Node, second: Node, third: Node) -> None:
+    with injected("stall", second):
+        third.kill()
+        prometheus.wait_for_alert("SeedlogUnavailable", "seedlog")
+        prometheus.wait_for_alert("SeedlogNodeNotReady", leader)
+        prometheus.wait_for_alert("SeedlogDiskStalled", second)
+        second.kill()
+
+
+def damage_log(cluster, prometheus, node: Node) -> None:
+    """No peer is left to repair the damage. Without a leader there is no scrub, but a consumer runs into it."""
+    segment = segments(node)[0]
+    segment.write_bytes(bytes(byte ^ 0x55 for byte in segment.read_bytes()))
+
+    assert cluster.try_seedlog("consume", "--follow", f"--addr={node.address}", "--timeout=1s").returncode == 1
+    prometheus.wait_for_alert("SeedlogDamage", node)

@@ -1,0 +1,73 @@
+"""A busy topic with a size limit beside an old topic that keeps all records. `ci/bench space` uses it too."""
+
+import base64
+import itertools
+import os
+import subprocess
+import threading
+
+from fixtures import STABLE_LEADER, SeedlogCluster
+
+SEGMENT_BYTES = 4 << 20
+LIMIT_BYTES = 32 << 20
+RECORD_BYTES = 1024
+FLAGS = [f"--segment-bytes-max={SEGMENT_BYTES}", STABLE_LEADER]
+# Twenty times the limit.
+RECORDS = 20 * LIMIT_BYTES // RECORD_BYTES
+
+
+def create_topics(cluster: SeedlogCluster) -> None:
+    cluster.seedlog("topic", "create", "busy", f"--max-bytes={LIMIT_BYTES}")
+    cluster.seedlog("topic", "create", "old", "--partitions=3")
+
+
+def bytes_max(live_bytes: int) -> float:
+    """The aim for the size of the log: 16 segments are the threshold of relocation."""
+    return 2.5 * live_bytes + (16 + 3) * SEGMENT_BYTES
+
+
+class Writer:
+    """A process `seedlog produce`, which goes on while nodes fail."""
+
+    def __init__(self, cluster: SeedlogCluster, topic: str):
+        command = [cluster.program, "produce", f"--addr={cluster.brokers}", "-t", topic, "-z", "none", "--timeout=2m"]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+        self.records = 0
+        self.filler = base64.b64encode(os.urandom(RECORD_BYTES))[: RECORD_BYTES - 10]
+
+    def write_until(self, records: int) -> None:
+        """The value of each record begins with its number."""
+        self.process.stdin.write(b"".join(b"%9d %s\n" % (it, self.filler) for it in range(self.records, records)))
+        self.process.stdin.flush()
+        self.records = max(self.records, records)
+
+    def close(self) -> None:
+        self.process.stdin.close()
+        assert self.process.wait() == 0, "a writer has failed"
+
+
+class Beside(threading.Thread):
+    """Gives the old topic `share` of all records, and notes the largest size of the log against its aim."""
+
+    def __init__(self, cluster: SeedlogCluster, share: float):
+        super().__init__(daemon=True)
+        self.cluster = cluster
+        self.share = share
+        self.stopping = threading.Event()
+        self.size = 0.0
+        self.writer = Writer(cluster, "old")
+        self.start()
+
+    def run(self) -> None:
+        nodes = itertools.cycle(self.cluster.nodes)
+        while not self.stopping.wait(0.03):
+            log = next(nodes).http("/v1/topics")
+            busy = next(topic for topic in log["topics"] if topic["name"] == "busy")
+            self.writer.write_until(int(busy["partitions"][0]["next_offset"] * self.share / (1 - self.share)))
+            self.size = max(self.size, log["bytes"] / bytes_max(log["live_bytes"]))
+
+    def close(self) -> None:
+        assert self.is_alive()
+        self.stopping.set()
+        self.join()
+        self.writer.close()
