@@ -1,5 +1,5 @@
-# The sets of values with which ci/lib/charts.py renders each chart, and the values that a chart must refuse, with a
-# part of the message.
+# The sets of values with which the tests render each chart, and the values that a chart must refuse, each with a part
+# of the error message.
 seedlog:
   valid:
     defaults: {}

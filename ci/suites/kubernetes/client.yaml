@@ -1,4 +1,4 @@
-# The pod in which checks.py runs the commands of a client.
+# The pod in which the tests run client commands.
 apiVersion: v1
 kind: Pod
 metadata: { name: client }
@@ -8,7 +8,7 @@ spec:
   securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
   containers:
     - name: client
-      image: IMAGE
+      image: seedlog:test
       # This command only keeps the container running. The image has no `sleep`.
       args: [k8s-hook, --listen, "127.0.0.1:8080"]
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

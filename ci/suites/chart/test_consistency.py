@@ -1,0 +1,60 @@
+"""The objects agree with each other, with the programs that they run, and with deploy/observability."""
+
+import json
+import os
+import re
+
+import pytest
+import yaml
+
+from charts import CASES, DEPLOY, Rendered, render
+from fixtures import run
+
+RULES = (DEPLOY / "observability/rules.yaml").read_text()
+EXTERNAL_CLIENTS_WITH_CERTIFICATE = ["TLS for clients outside", "one address", "one IP address"]
+EXTERNAL_CLIENTS = [*EXTERNAL_CLIENTS_WITH_CERTIFICATE, "a service per pod from Helm", "everything"]
+
+
+def advertised_host(rendered: Rendered) -> str:
+    environment = {variable["name"]: variable.get("value") for variable in rendered.container("seedlog")["env"]}
+    return environment["SEEDLOG_ADVERTISE_CLIENT_ADDR"].split(":")[0]
+
+
+@pytest.mark.parametrize("case", EXTERNAL_CLIENTS_WITH_CERTIFICATE)
+def test_certificate_covers_the_advertised_host(case):
+    rendered = render("seedlog", case)
+    certificate = rendered.spec("Certificate")
+
+    assert advertised_host(rendered).replace("{name}", "*") in certificate["dnsNames"] + certificate["ipAddresses"]
+
+
+@pytest.mark.parametrize("case", EXTERNAL_CLIENTS)
+def test_network_policy_admits_external_clients(case):
+    assert {"ports": [{"port": "grpc"}]} in render("seedlog", case).spec("NetworkPolicy")["ingress"]
+
+
+def test_alerts_equal_those_of_deploy_observability():
+    assert render("seedlog", "monitoring").spec("PrometheusRule") == yaml.safe_load(RULES)
+
+
+def test_alerts_select_the_job_of_the_service_monitor():
+    monitor = render("seedlog", "monitoring").spec("ServiceMonitor")
+    job = monitor["endpoints"][0]["relabelings"][0]["replacement"]
+    selectors = re.findall('job=~"([^"]+)"', RULES)
+
+    assert selectors
+    for selector in selectors:
+        assert re.fullmatch(selector, job)
+
+
+def test_node_has_every_setting_of_the_chart():
+    schema = json.loads((DEPLOY / "seedlog/values.schema.json").read_text())
+    flags = re.findall(r"--([a-z-]+)", run(os.environ["SEEDLOG"], "agent", "--help"))
+
+    assert set(schema["properties"]["config"]["properties"]) <= set(flags)
+
+
+@pytest.mark.parametrize("case", CASES["metacontroller"]["valid"])
+def test_metacontroller_has_a_command(case):
+    """Its image has no entry point."""
+    assert "command" in render("metacontroller", case).container("metacontroller")
