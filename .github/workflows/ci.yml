@@ -17,6 +17,15 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.11" }
+      # The runner's image includes Maven.
+      - uses: actions/setup-java@v4
+        with: { distribution: temurin, java-version: "17" }
+      - uses: actions/setup-go@v5
+        with: { go-version-file: ci/suites/applications/go/go.mod, cache: false }
+      - uses: actions/setup-node@v4
+        with: { node-version: "20" }
       # As root, because the tests create networks and containers.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
 
