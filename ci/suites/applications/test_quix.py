@@ -1,0 +1,30 @@
+"""Quix Streams, a stream processor for Python."""
+
+from pathlib import Path
+
+from applications.failover import leader_killed_under_load
+from applications.workloads import WindowedCount, WordCount, check_all, write_all
+from fixtures import ROOT, run
+
+QUIX = Path(__file__).parent / "quix"
+
+
+def test_results_are_exact_after_a_killed_leader_and_a_restart_with_empty_state(cluster, client, start, tmp_path):
+    venv = run(ROOT / "ci/lib/venv", "quix", "-r", QUIX / "requirements.txt", timeout=900).strip()
+    command = [f"{venv}/bin/python", QUIX / "application.py", cluster.brokers]
+    workloads = [WordCount(client), WindowedCount(client)]
+
+    def progress():
+        return len(client.records_so_far("word-counts"))
+
+    write_all(workloads, rounds=200)
+    first = start("quix", [*command, tmp_path / "first"])
+
+    with leader_killed_under_load(cluster, lambda: write_all(workloads), progress):
+        check_all(workloads)
+        first.stop()
+
+        # The new instance has to restore all stores from their changelog topics.
+        start("quix", [*command, tmp_path / "second"])
+        write_all(workloads, rounds=50)
+        check_all(workloads)
