@@ -2,7 +2,7 @@
 #
 #   docker-compose -f deploy/compose.yaml up -d
 #   curl -X POST localhost:8080 -d '{"record":{"value":"TGV0J3MgR28gIzEK"}}'
-#   curl -X GET  localhost:8082 -d '{"offset":0}'
+#   curl -X GET  localhost:8100 -d '{"offset":0}'
 #   kcat -C -b 127.0.0.1:8400 -t default -e          (in another container of this network: -b seedlog-1:8400)
 #   docker-compose -f deploy/compose.yaml exec seedlog-1 /seedlog cluster nodes
 #   docker-compose -f deploy/compose.yaml down       (with -v, this also deletes the records)
@@ -38,12 +38,12 @@ services:
     <<: *node
     environment: { <<: *environment, SEEDLOG_NODE_NAME: seedlog-2, SEEDLOG_ADVERTISE_HOST: seedlog-2 }
     volumes: ["data-2:/data"]
-    ports: ["127.0.0.1:${SEEDLOG_HTTP_2:-8081}:8080", "127.0.0.1:${SEEDLOG_RPC_2:-8410}:8400"]
+    ports: ["127.0.0.1:${SEEDLOG_HTTP_2:-8090}:8080", "127.0.0.1:${SEEDLOG_RPC_2:-8410}:8400"]
   seedlog-3:
     <<: *node
     environment: { <<: *environment, SEEDLOG_NODE_NAME: seedlog-3, SEEDLOG_ADVERTISE_HOST: seedlog-3 }
     volumes: ["data-3:/data"]
-    ports: ["127.0.0.1:${SEEDLOG_HTTP_3:-8082}:8080", "127.0.0.1:${SEEDLOG_RPC_3:-8420}:8400"]
+    ports: ["127.0.0.1:${SEEDLOG_HTTP_3:-8100}:8080", "127.0.0.1:${SEEDLOG_RPC_3:-8420}:8400"]
 
 volumes:
   data-1:

@@ -88,9 +88,9 @@ impl Server {
 
     /// Starts `seedlog dev --nodes 3`. The address of the result is the leader's.
     pub fn cluster(programs: &Programs, dir: &Path) -> Result<Server, BenchError> {
-        // The gRPC ports are ten apart, each followed by the port of gossip. The HTTP ports are consecutive.
+        // The ports of the nodes are ten apart. The gossip port follows the gRPC port.
         let rpc_port = free_ports(&[0, 1, 10, 11, 20, 21])?;
-        let http_port = free_ports(&[0, 1, 2])?;
+        let http_port = free_ports(&[0, 10, 20])?;
         let mut command = Command::new(&programs.seedlog);
         command.args(["dev", "--nodes", "3", "--rpc-port", &rpc_port.to_string(), "--log", "warn"]);
         command.args(["--http-addr", &format!("127.0.0.1:{http_port}"), "--output", "json", "--data-dir"]).arg(dir);

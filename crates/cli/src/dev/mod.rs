@@ -40,7 +40,7 @@ SIGINT (Ctrl-C) and SIGTERM stop the nodes after the requests in progress. The c
 --log info shows what the nodes do.
 
 With --nodes 3 or 5 each node is a process (node-1, node-2, ...) with its own directory below --data-dir. From
-one node to the next the gRPC port grows by 10 and the HTTP port by 1. The gossip port is the gRPC port + 1. If
+one node to the next the gRPC port and the HTTP port grow by 10. The gossip port is the gRPC port + 1. If
 you kill or stop a node, the other nodes go on. If a node fails by itself, all nodes stop.
 
 With --output json the command prints one line on stdout when it is ready: an object with rpc_addr, http_addr,
@@ -49,7 +49,7 @@ data_dir and pid, or for a cluster with nodes (a list of such objects, with name
 Examples:
   seedlog dev                                 in a temporary directory
   seedlog dev --data-dir ./data               keeps the data
-  seedlog dev --nodes 3                       a cluster: gRPC 8400, 8410, 8420; HTTP 8080, 8081, 8082
+  seedlog dev --nodes 3                       a cluster: gRPC 8400, 8410, 8420; HTTP 8080, 8090, 8100
   seedlog dev --nodes 3 --tls                 the same with TLS, access control and encrypted gossip
   seedlog dev --debug-dir debug               writes metrics and traces to files, see `seedlog debug trace`
   seedlog dev --rpc-port 0 --http-addr 127.0.0.1:0 --output json     on free ports")]

@@ -4,7 +4,8 @@ use crate::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// From one node's gRPC port to the next node's. The gossip port is the gRPC port + 1.
+/// From the ports of one node to those of the next. The gossip port is the gRPC port + 1. The ports after 8080 stay free
+/// for a schema registry, a REST proxy and Kafka Connect.
 const PORTS_APART: u16 = 10;
 
 /// Where a node of the cluster keeps its data and listens.
@@ -47,7 +48,7 @@ pub fn places(
             data_dir: dir.join(name(number)),
             rpc_port: rpc_port.checked_add(PORTS_APART * number)?,
             gossip_addr: gossip_addr(number)?,
-            http_addr: SocketAddr::new(http_addr.ip(), http_addr.port().checked_add(number)?),
+            http_addr: SocketAddr::new(http_addr.ip(), http_addr.port().checked_add(PORTS_APART * number)?),
             http_host: http_host.clone(),
             all: all.clone()?,
             security: None,
@@ -57,7 +58,7 @@ pub fn places(
     let places: Option<Vec<Place>> = (0..nodes).map(place).collect();
     places.filter(|_| rpc_port > 0 && http_addr.port() > 0).ok_or_else(|| {
         Failure::usage(format!(
-            "{nodes} nodes need a gRPC port each, {PORTS_APART} apart, and an HTTP port each, starting at --rpc-port \
+            "{nodes} nodes need a gRPC port and an HTTP port each, {PORTS_APART} apart, starting at --rpc-port \
              {rpc_port} and --http-addr {http_addr}; the first port cannot be 0 and the last cannot be above 65535"
         ))
     })
@@ -111,9 +112,9 @@ mod tests {
             "agent --data-dir /d/node-1 --node-name node-1 --rpc-port 8400 --bind-addr 127.0.0.1:8401 \
              --http-addr 127.0.0.1:8080",
             "agent --data-dir /d/node-2 --node-name node-2 --rpc-port 8410 --bind-addr 127.0.0.1:8411 \
-             --http-addr 127.0.0.1:8081",
+             --http-addr 127.0.0.1:8090",
             "agent --data-dir /d/node-3 --node-name node-3 --rpc-port 8420 --bind-addr 127.0.0.1:8421 \
-             --http-addr 127.0.0.1:8082",
+             --http-addr 127.0.0.1:8100",
         ];
         let together = " --bootstrap-expect node-1,node-2,node-3 \
                         --start-join-addrs 127.0.0.1:8401,127.0.0.1:8411,127.0.0.1:8421";
@@ -125,11 +126,11 @@ mod tests {
     #[test]
     fn invalid_ports_are_refused_with_the_given_value() {
         for (rpc_port, http_addr) in
-            [(0, "127.0.0.1:8080"), (8400, "127.0.0.1:0"), (65_515, "127.0.0.1:8080"), (8400, "127.0.0.1:65534")]
+            [(0, "127.0.0.1:8080"), (8400, "127.0.0.1:0"), (65_515, "127.0.0.1:8080"), (8400, "127.0.0.1:65516")]
         {
             let refused = arguments(3, rpc_port, http_addr).unwrap_err();
             assert!(refused.contains(&rpc_port.to_string()) && refused.contains(http_addr), "{refused}");
         }
-        assert_eq!(arguments(3, 65_514, "127.0.0.1:65533").unwrap().len(), 3);
+        assert_eq!(arguments(3, 65_514, "127.0.0.1:65515").unwrap().len(), 3);
     }
 }

@@ -18,10 +18,10 @@ pub fn free_ports() -> (u16, u16) {
     for _ in 0..200 {
         let base = 12_000 + (offset + NEXT.fetch_add(50, Ordering::Relaxed)) % 18_000;
         let addr = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let tcp = [0, 10, 20, 30, 31, 32].map(|more| TcpListener::bind(addr(base + more)));
+        let tcp = [0, 10, 20, 5, 15, 25].map(|more| TcpListener::bind(addr(base + more)));
         let udp = [1, 11, 21].map(|more| UdpSocket::bind(addr(base + more)));
         if tcp.iter().all(Result::is_ok) && udp.iter().all(Result::is_ok) {
-            return (base, base + 30);
+            return (base, base + 5);
         }
     }
     panic!("no free ports");
