@@ -450,7 +450,7 @@ impl World {
     pub fn observe_groups(&self) {
         for (_, agent) in self.agents() {
             let (applied, _) = agent.node().monitor().groups();
-            let seen = applied.iter().try_for_each(|(name, group)| self.lock().groups.see(name, &group.generation));
+            let seen = applied.iter().try_for_each(|(name, group)| self.lock().groups.see(name, group.generation()));
             if let (Err(what), false) = (seen, self.complained()) {
                 self.complain("groups", what);
             }

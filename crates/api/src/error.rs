@@ -20,6 +20,14 @@ errors! {
     RecordTooLarge { index: usize, bytes: usize, max: usize } = "RECORD_TOO_LARGE", InvalidArgument, 413;
     #[error("the batch has {bytes} bytes, the limit is {max}")]
     BatchTooLarge { bytes: usize, max: usize } = "BATCH_TOO_LARGE", InvalidArgument, 413;
+    #[error("the batch has {bytes} compressed bytes, which decompress to more than the limit of {max} bytes")]
+    DecompressedTooLarge { bytes: usize, max: usize } = "DECOMPRESSED_TOO_LARGE", InvalidArgument, 413;
+    /// The topic limits how far a timestamp may be from the node's clock.
+    #[error("{what}")]
+    InvalidTimestamp { what: String } = "INVALID_TIMESTAMP", InvalidArgument, 400;
+    /// An unknown topic setting, or a value that is invalid or that seedlog cannot honour.
+    #[error("{what}")]
+    InvalidConfig { what: String } = "INVALID_CONFIG", InvalidArgument, 400;
     #[error("nothing to produce: neither record nor records is set")]
     EmptyRequest = "EMPTY_REQUEST", InvalidArgument, 400;
     #[error("both record and records are set: set one of them")]
@@ -142,6 +150,19 @@ fn valid_offsets(first: u64, next: u64) -> String {
 const DOMAIN: &str = "seedlog";
 
 impl ApiError {
+    /// Whether a node has refused a batch for its size or for one of its records, so that a part of it may succeed.
+    pub fn is_caused_by_the_records(&self) -> bool {
+        use ApiError::*;
+        matches!(
+            self,
+            RecordTooLarge { .. }
+                | BatchTooLarge { .. }
+                | DecompressedTooLarge { .. }
+                | InvalidTimestamp { .. }
+                | Malformed { .. }
+        )
+    }
+
     /// Whether the log accepts no further records of this producer, whatever they contain: another producer has the same
     /// id or a higher fencing token. The log checks this when it appends a batch, so it may already have accepted later
     /// batches.

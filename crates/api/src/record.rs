@@ -83,7 +83,10 @@ impl StoredBatch {
 
 impl From<BadBatch> for ApiError {
     fn from(bad: BadBatch) -> ApiError {
-        ApiError::Malformed { what: bad.to_string() }
+        match bad {
+            BadBatch::TooLarge { bytes, max, .. } => ApiError::DecompressedTooLarge { bytes, max },
+            _ => ApiError::Malformed { what: bad.to_string() },
+        }
     }
 }
 

@@ -8,7 +8,8 @@ use crate::target::Target;
 use crate::until::Until;
 use rand::Rng as _;
 use seedlog_log::{
-    Checkpoint, Command, Config, Entry, EntryId, Kind, PartitionId, TopicChange, TopicInfo, WriteError, Writer,
+    Checkpoint, Command, Config, ConfigKey, Entry, EntryId, Kind, PartitionId, TopicChange, TopicInfo, WriteError,
+    Writer,
 };
 use seedlog_runtime::blocking;
 use seedlog_runtime::clock::shown;
@@ -112,8 +113,8 @@ impl Plan<'_> {
 
     /// Ends the log with commands that remove the limits of size and age from all topics.
     pub fn remove_retention(&mut self) {
-        for topic in self.restored.topics.iter().filter(|topic| !topic.settings.retention.keeps_all()) {
-            let change = TopicChange { bytes_max: Some(0), age_ms_max: Some(0), ..TopicChange::default() };
+        for topic in self.restored.topics.iter().filter(|topic| !topic.settings.retention().keeps_all()) {
+            let change = TopicChange::default().with(ConfigKey::RetentionBytes, -1).with(ConfigKey::RetentionMs, -1);
             let end = &mut self.last.after;
             let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
             let payload = Command::SetTopic { topic: topic.id, change }.encode().into();

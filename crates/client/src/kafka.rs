@@ -1,27 +1,52 @@
 //! One connection in Kafka's protocol, for diagnoses and tests. Programs use Kafka's own clients.
 
 use prost::bytes::Buf as _;
-pub use seedlog_kafka::{Batches, ErrorCode, Request, consumer, messages};
-use seedlog_kafka::{Decoder, Wire, request_frame};
+use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest};
+pub use seedlog_kafka::{Api, Batches, ErrorCode, Request, Uuid, consumer, messages};
+use seedlog_kafka::{decode_response, request_frame};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, MESSAGE_BYTES_MAX};
 use std::io;
 
-/// Uses the newest version of each API that seedlog has. No method has a timeout. After an error or a cancelled call,
-/// the connection is unusable.
+/// Uses the newest version of each API that both sides have. No method has a timeout. After an error or a cancelled
+/// call, the connection is unusable.
 pub struct Connection {
     reader: ByteReader,
     writer: ByteWriter,
     /// The correlation ids of the last request and of the last response.
     sent: i32,
     received: i32,
+    /// The versions that the node has.
+    offered: Vec<ApiVersions>,
 }
 
 impl Connection {
+    /// Connects, and asks the node for its versions.
+    ///
     /// # Errors
-    /// If no node accepts the connection at `address` (`host:port`).
+    /// If no node responds at `address` (`host:port`).
     pub async fn open(dialer: &Dialer, address: &str) -> io::Result<Connection> {
         let (reader, writer) = dialer.connect(address).await?;
-        Ok(Connection { reader, writer, sent: 0, received: 0 })
+        // Every node has version 0 of ApiVersions.
+        let offered = vec![ApiVersions { key: Api::ApiVersions as i16, min: 0, max: 0 }];
+        let mut connection = Connection { reader, writer, sent: 0, received: 0, offered };
+        connection.offered = connection.call(&ApiVersionsRequest::default()).await?.apis;
+        Ok(connection)
+    }
+
+    /// From now on, uses at most this version of `api`, as an older client would. No such request may be in flight.
+    pub fn limit_version(&mut self, api: Api, max: i16) {
+        for offered in self.offered.iter_mut().filter(|offered| offered.key == api as i16) {
+            offered.max = offered.max.min(max);
+        }
+    }
+
+    fn version(&self, api: Api) -> io::Result<i16> {
+        let offered = self.offered.iter().find(|offered| offered.key == api as i16);
+        let is_offered = |version: &i16| offered.is_some_and(|offered| (offered.min..=offered.max).contains(version));
+        api.versions().rfind(is_offered).ok_or_else(|| {
+            let what = format!("the node has none of the versions {:?} of {api:?}", api.versions());
+            io::Error::new(io::ErrorKind::Unsupported, what)
+        })
     }
 
     /// [`Connection::send`], then [`Connection::receive`].
@@ -36,10 +61,11 @@ impl Connection {
     /// Sends a request that gets a response, and does not wait for it.
     ///
     /// # Errors
-    /// If the connection has ended.
+    /// If the connection has ended, or if the node lacks the API.
     pub async fn send<R: Request>(&mut self, request: &R) -> io::Result<()> {
+        let version = self.version(R::API)?;
         self.sent = self.sent.wrapping_add(1);
-        self.writer.write(&request_frame(request, *R::API.versions().end(), self.sent, "seedlog")).await?;
+        self.writer.write(&request_frame(request, version, self.sent, "seedlog")).await?;
         self.writer.flush().await
     }
 
@@ -53,12 +79,11 @@ impl Connection {
         if length > MESSAGE_BYTES_MAX {
             return Err(invalid(format!("the response has {length} bytes, the limit is {MESSAGE_BYTES_MAX}")));
         }
-        let bytes = self.reader.read(length).await?;
-        let mut decoder = Decoder::of_response(&bytes, *R::API.versions().end());
+        let mut bytes = self.reader.read(length).await?;
         self.received = self.received.wrapping_add(1);
-        if i32::decode(&mut decoder) != Ok(self.received) {
+        if bytes.try_get_i32() != Ok(self.received) {
             return Err(invalid(format!("the response does not belong to request {}", self.received)));
         }
-        R::Response::decode(&mut decoder).map_err(|bad| invalid(bad.to_string()))
+        decode_response::<R>(&bytes, self.version(R::API)?).map_err(|bad| invalid(bad.to_string()))
     }
 }

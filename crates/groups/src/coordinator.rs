@@ -29,7 +29,7 @@ impl<R> Coordinator<R> {
     pub fn new(log: &Groups) -> Coordinator<R> {
         let mut coordinator = Coordinator { groups: BTreeMap::new(), bytes: 0 };
         for (name, stored) in log.iter() {
-            coordinator.put(name, Group::new(stored.generation.clone(), Duration::ZERO));
+            coordinator.put(name, Group::new(stored.generation().clone(), Duration::ZERO));
         }
         coordinator
     }
@@ -129,7 +129,7 @@ impl<R> Coordinator<R> {
 }
 
 fn stored<R>(context: &Context<'_, R>) -> Arc<Generation> {
-    context.log.get(context.name).map(|group| group.generation.clone()).unwrap_or_default()
+    context.log.get(context.name).map(|group| group.generation().clone()).unwrap_or_default()
 }
 
 /// Treats the group as a new leader does. But a new member may try again with its id, and so gets the same reason again.

@@ -59,9 +59,11 @@ impl<R> Group<R> {
     }
 
     /// # Errors
-    /// If the group has no member with this id.
+    /// If the group has no member with this id and, if one is given, this instance id.
     pub fn check_member(&self, id: &str, instance_id: Option<&str>) -> Result<(), BadGroup> {
-        if self.sessions.contains_key(id) {
+        let has_instance_id =
+            |session: &Session<R>| instance_id.is_none() || session.member.instance_id.as_deref() == instance_id;
+        if self.sessions.get(id).is_some_and(has_instance_id) {
             return Ok(());
         }
         let is_replaced = !id.is_empty() && self.instance(instance_id).is_some();
@@ -95,12 +97,17 @@ impl<R> Group<R> {
     /// The request waits until the log has the assignments. A member gets its assignment even if the next rebalance has
     /// begun: without it, a cooperative member would not learn which partitions it must give up.
     pub fn sync(&mut self, request: SyncGroupRequest, reply: R, context: &mut Context<'_, R>) {
-        let SyncGroupRequest { generation, member_id, instance_id, assignments, .. } = request;
+        let SyncGroupRequest { generation, member_id, instance_id, protocol_type, protocol, assignments, .. } = request;
         let is_assigned = self.stored.is_assigned && self.stored.member(&member_id).is_some();
         match self.renew(&member_id, instance_id.as_deref(), generation, context.now) {
             Err(BadGroup::Rebalancing) if is_assigned => {}
             Err(refusal) => return context.answer(Some(reply), || Response::sync_error(code_of(refusal))),
             Ok(()) => {}
+        }
+        let has_other_protocol = protocol_type.is_some_and(|given| given != self.stored.protocol_type)
+            || protocol.is_some_and(|given| given != self.stored.protocol);
+        if has_other_protocol {
+            return context.answer(Some(reply), || Response::sync_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         }
         let earlier = self.sessions.get_mut(&member_id).and_then(|session| session.syncing.replace(reply));
         context.answer(earlier, || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -129,8 +136,13 @@ impl<R> Group<R> {
             let instance_id = member.instance_id.as_deref();
             let id = self.instance(instance_id).filter(|_| member.member_id.is_empty());
             let id = id.unwrap_or(&member.member_id).clone();
-            let error = self.check_member(&id, instance_id).map_or_else(code_of, |()| ErrorCode::NONE);
-            self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
+            let error = match self.check_member(&id, instance_id) {
+                Err(refusal) if self.offered_ids.remove(&id).is_none() => code_of(refusal),
+                _ => ErrorCode::NONE,
+            };
+            if error == ErrorCode::NONE {
+                self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
+            }
             response.members.push(LeftMember { member, error });
         }
         if let Some(bytes) = bytes.filter(|_| response.members.iter().any(|left| left.error == ErrorCode::NONE)) {

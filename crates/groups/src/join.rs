@@ -140,6 +140,9 @@ fn check(request: &JoinGroupRequest) -> Result<(), Response> {
         let reason = format!("the member has {} strategies, expected 1 to {PROTOCOLS_MAX}", protocols.len());
         return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason));
     }
+    if protocol_type.is_empty() {
+        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "the protocol type is empty"));
+    }
     let names = protocols.iter().map(|protocol| &protocol.name).chain([protocol_type]).chain(instance_id);
     if let Some(bytes) = names.map(String::len).find(|bytes| !(1..=NAME_BYTES_MAX).contains(bytes)) {
         let reason =

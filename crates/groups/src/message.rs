@@ -1,18 +1,32 @@
-//! The requests of members and their responses. A follower sends them to the leader in Kafka's encoding:
+//! The requests of members and their responses, and how a follower exchanges them with the leader:
 //!
 //! ```text
-//! | kind i8: 0 join, 1 sync, 2 heartbeat, 3 leave | the message in its newest version | a join request: the client |
+//! | kind u8 | the fields of Kafka's message | for a join request: the client |
 //! ```
+//!
+//! Each kind has the fields of one fixed version, in the classic encoding. So this format stays the same when a node
+//! offers newer versions to its clients.
 
 use seedlog_kafka::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     SyncGroupRequest, SyncGroupResponse,
 };
-use seedlog_kafka::{Decoder, ErrorCode, Wire};
+use seedlog_kafka::{Decoder, ErrorCode, Version, Wire};
 use seedlog_log::BadGroup;
 
-/// No message of a member has a later version.
-const VERSION: i16 = 5;
+const JOIN: u8 = 0;
+const SYNC: u8 = 1;
+const HEARTBEAT: u8 = 2;
+const LEAVE: u8 = 3;
+
+fn version_of(kind: u8) -> Version {
+    Version::classic(match kind {
+        JOIN => 7,
+        SYNC => 5,
+        _ => 4,
+    })
+}
+
 /// The memory of an element of a list, without its texts.
 const ELEMENT_BYTES: usize = 128;
 
@@ -78,28 +92,29 @@ impl Request {
     pub fn encode(&self) -> Vec<u8> {
         match self {
             Request::Join(request, Client { id, host, new_member_id, joins_twice }) => {
-                let mut out = encoded(0, request);
-                [id, host, new_member_id].into_iter().for_each(|text| text.encode(VERSION, &mut out));
-                joins_twice.encode(VERSION, &mut out);
+                let mut out = encoded(JOIN, request);
+                [id, host, new_member_id].into_iter().for_each(|text| text.encode(version_of(JOIN), &mut out));
+                joins_twice.encode(version_of(JOIN), &mut out);
                 out
             }
-            Request::Sync(request) => encoded(1, request),
-            Request::Heartbeat(request) => encoded(2, request),
-            Request::Leave(request) => encoded(3, request),
+            Request::Sync(request) => encoded(SYNC, request),
+            Request::Heartbeat(request) => encoded(HEARTBEAT, request),
+            Request::Leave(request) => encoded(LEAVE, request),
         }
     }
 
     /// `None` if the bytes are no request.
     pub fn decode(bytes: &[u8]) -> Option<Request> {
-        let from = &mut Decoder::of_request(bytes, VERSION);
-        Some(match next::<i8>(from)? {
-            0 => Request::Join(
+        let (&kind, fields) = bytes.split_first()?;
+        let from = &mut Decoder::of_request(fields, version_of(kind));
+        Some(match kind {
+            JOIN => Request::Join(
                 next(from)?,
                 Client { id: next(from)?, host: next(from)?, new_member_id: next(from)?, joins_twice: next(from)? },
             ),
-            1 => Request::Sync(next(from)?),
-            2 => Request::Heartbeat(next(from)?),
-            3 => Request::Leave(next(from)?),
+            SYNC => Request::Sync(next(from)?),
+            HEARTBEAT => Request::Heartbeat(next(from)?),
+            LEAVE => Request::Leave(next(from)?),
             _ => return None,
         })
     }
@@ -140,21 +155,22 @@ impl Response {
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Response::Join(response) => encoded(0, response),
-            Response::Sync(response) => encoded(1, response),
-            Response::Heartbeat(response) => encoded(2, response),
-            Response::Leave(response) => encoded(3, response),
+            Response::Join(response) => encoded(JOIN, response),
+            Response::Sync(response) => encoded(SYNC, response),
+            Response::Heartbeat(response) => encoded(HEARTBEAT, response),
+            Response::Leave(response) => encoded(LEAVE, response),
         }
     }
 
     /// `None` if the bytes are no response.
     pub fn decode(bytes: &[u8]) -> Option<Response> {
-        let from = &mut Decoder::of_response(bytes, VERSION);
-        Some(match next::<i8>(from)? {
-            0 => Response::Join(next(from)?),
-            1 => Response::Sync(next(from)?),
-            2 => Response::Heartbeat(next(from)?),
-            3 => Response::Leave(next(from)?),
+        let (&kind, fields) = bytes.split_first()?;
+        let from = &mut Decoder::of_response(fields, version_of(kind));
+        Some(match kind {
+            JOIN => Response::Join(next(from)?),
+            SYNC => Response::Sync(next(from)?),
+            HEARTBEAT => Response::Heartbeat(next(from)?),
+            LEAVE => Response::Leave(next(from)?),
             _ => return None,
         })
     }
@@ -162,7 +178,7 @@ impl Response {
 
 fn encoded(kind: u8, message: &impl Wire) -> Vec<u8> {
     let mut out = vec![kind];
-    message.encode(VERSION, &mut out);
+    message.encode(version_of(kind), &mut out);
     out
 }
 

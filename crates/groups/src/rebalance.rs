@@ -88,7 +88,11 @@ impl<R> Group<R> {
         }
         let continues = |session: &Session<R>| {
             let asks = stored.is_assigned && session.joining.is_some() && !session.is_restarted;
-            !asks && self.predecessor(session).is_some_and(|member| session.has_subscription_of(member, stored))
+            let is_unchanged = |member: &GroupMember| {
+                let has_same_protocols = session.is_restarted || session.member.protocols == member.protocols;
+                has_same_protocols && session.has_subscription_of(member, stored)
+            };
+            !asks && self.predecessor(session).is_some_and(is_unchanged)
         };
         let has_other_type = !self.sessions.is_empty() && self.protocol_type != stored.protocol_type;
         has_other_type || self.sessions.len() != stored.members.len() || !self.sessions.values().all(continues)
@@ -129,7 +133,12 @@ impl<R> Group<R> {
             let assignment = Bytes::copy_from_slice(&member.assignment);
             session.last_seen = context.now;
             context.answer(session.syncing.take(), || {
-                Response::Sync(SyncGroupResponse { assignment, ..Default::default() })
+                Response::Sync(SyncGroupResponse {
+                    protocol_type: Some(self.stored.protocol_type.clone()),
+                    protocol: Some(self.stored.protocol.clone()),
+                    assignment,
+                    ..Default::default()
+                })
             });
         }
     }
@@ -191,6 +200,7 @@ fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
     });
     JoinGroupResponse {
         generation: generation.number.cast_signed(),
+        protocol_type: Some(generation.protocol_type.clone()),
         protocol: generation.protocol.clone(),
         leader_id: generation.leader.clone(),
         member_id: member.id.clone(),

@@ -98,7 +98,7 @@ impl Cluster {
     fn sync(&mut self, id: &'static str, generation: i32, ids: &[&'static str]) {
         let assignments = ids.iter().map(|id| MemberAssignment { member_id: (*id).into(), assignment: (*id).into() });
         let (member_id, assignments) = (id.into(), assignments.collect());
-        let request = SyncGroupRequest { group: "g".into(), generation, member_id, instance_id: None, assignments };
+        let request = SyncGroupRequest { group: "g".into(), generation, member_id, assignments, ..Default::default() };
         self.send(id, Request::Sync(request));
     }
 

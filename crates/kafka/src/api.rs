@@ -1,7 +1,7 @@
 //! The APIs that seedlog serves.
 
 use crate::messages;
-use crate::wire::Wire;
+use crate::wire::{Version, Wire};
 use std::ops::RangeInclusive;
 
 /// The request of an API.
@@ -10,36 +10,43 @@ pub trait Request: Wire {
     type Response: Wire;
 }
 
-/// Passes the table of the APIs to a macro: name, key, versions, request and response.
+/// The first flexible version of an API that has none.
+const NEVER: i16 = i16::MAX;
+
+/// Passes the table of the APIs to a macro: name, key, versions, first flexible version, request and response.
 macro_rules! with_apis {
     ($user:ident) => {
         $user! {
             // A node refuses the versions 0 to 2. Old librdkafka compresses only if the list has version 0.
-            Produce = 0, 0..=8, ProduceRequest, ProduceResponse;
-            Fetch = 1, 4..=11, FetchRequest, FetchResponse;
-            ListOffsets = 2, 1..=5, ListOffsetsRequest, ListOffsetsResponse;
-            Metadata = 3, 0..=8, MetadataRequest, MetadataResponse;
-            OffsetCommit = 8, 1..=7, OffsetCommitRequest, OffsetCommitResponse;
-            OffsetFetch = 9, 1..=5, OffsetFetchRequest, OffsetFetchResponse;
-            FindCoordinator = 10, 0..=2, FindCoordinatorRequest, FindCoordinatorResponse;
-            JoinGroup = 11, 0..=5, JoinGroupRequest, JoinGroupResponse;
-            Heartbeat = 12, 0..=3, HeartbeatRequest, HeartbeatResponse;
-            LeaveGroup = 13, 0..=3, LeaveGroupRequest, LeaveGroupResponse;
-            SyncGroup = 14, 0..=3, SyncGroupRequest, SyncGroupResponse;
-            DescribeGroups = 15, 0..=4, DescribeGroupsRequest, DescribeGroupsResponse;
-            ListGroups = 16, 0..=2, ListGroupsRequest, ListGroupsResponse;
-            SaslHandshake = 17, 0..=1, SaslHandshakeRequest, SaslHandshakeResponse;
-            ApiVersions = 18, 0..=2, ApiVersionsRequest, ApiVersionsResponse;
-            CreateTopics = 19, 2..=4, CreateTopicsRequest, CreateTopicsResponse;
-            DeleteTopics = 20, 1..=3, DeleteTopicsRequest, DeleteTopicsResponse;
-            DeleteRecords = 21, 0..=1, DeleteRecordsRequest, DeleteRecordsResponse;
-            InitProducerId = 22, 0..=1, InitProducerIdRequest, InitProducerIdResponse;
-            DescribeConfigs = 32, 1..=3, DescribeConfigsRequest, DescribeConfigsResponse;
-            AlterConfigs = 33, 0..=1, AlterConfigsRequest, AlterConfigsResponse;
-            DescribeLogDirs = 35, 1..=1, DescribeLogDirsRequest, DescribeLogDirsResponse;
-            CreatePartitions = 37, 0..=1, CreatePartitionsRequest, CreatePartitionsResponse;
-            DeleteGroups = 42, 0..=1, DeleteGroupsRequest, DeleteGroupsResponse;
-            IncrementalAlterConfigs = 44, 0..=0, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
+            Produce = 0, 0..=9, 9, ProduceRequest, ProduceResponse;
+            Fetch = 1, 4..=13, 12, FetchRequest, FetchResponse;
+            ListOffsets = 2, 0..=7, 6, ListOffsetsRequest, ListOffsetsResponse;
+            Metadata = 3, 0..=12, 9, MetadataRequest, MetadataResponse;
+            OffsetCommit = 8, 1..=8, 8, OffsetCommitRequest, OffsetCommitResponse;
+            OffsetFetch = 9, 1..=7, 6, OffsetFetchRequest, OffsetFetchResponse;
+            FindCoordinator = 10, 0..=3, 3, FindCoordinatorRequest, FindCoordinatorResponse;
+            JoinGroup = 11, 0..=7, 6, JoinGroupRequest, JoinGroupResponse;
+            Heartbeat = 12, 0..=4, 4, HeartbeatRequest, HeartbeatResponse;
+            LeaveGroup = 13, 0..=4, 4, LeaveGroupRequest, LeaveGroupResponse;
+            SyncGroup = 14, 0..=5, 4, SyncGroupRequest, SyncGroupResponse;
+            DescribeGroups = 15, 0..=6, 5, DescribeGroupsRequest, DescribeGroupsResponse;
+            ListGroups = 16, 0..=5, 3, ListGroupsRequest, ListGroupsResponse;
+            SaslHandshake = 17, 0..=1, NEVER, SaslHandshakeRequest, SaslHandshakeResponse;
+            ApiVersions = 18, 0..=4, 3, ApiVersionsRequest, ApiVersionsResponse;
+            CreateTopics = 19, 0..=7, 5, CreateTopicsRequest, CreateTopicsResponse;
+            DeleteTopics = 20, 0..=6, 4, DeleteTopicsRequest, DeleteTopicsResponse;
+            DeleteRecords = 21, 0..=2, 2, DeleteRecordsRequest, DeleteRecordsResponse;
+            InitProducerId = 22, 0..=4, 2, InitProducerIdRequest, InitProducerIdResponse;
+            DescribeConfigs = 32, 0..=4, 4, DescribeConfigsRequest, DescribeConfigsResponse;
+            AlterConfigs = 33, 0..=2, 2, AlterConfigsRequest, AlterConfigsResponse;
+            DescribeLogDirs = 35, 0..=2, 2, DescribeLogDirsRequest, DescribeLogDirsResponse;
+            CreatePartitions = 37, 0..=3, 2, CreatePartitionsRequest, CreatePartitionsResponse;
+            DeleteGroups = 42, 0..=2, 2, DeleteGroupsRequest, DeleteGroupsResponse;
+            IncrementalAlterConfigs = 44, 0..=1, 1, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
+            ListPartitionReassignments = 46, 0..=0, 0,
+                ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
+            OffsetDelete = 47, 0..=0, NEVER, OffsetDeleteRequest, OffsetDeleteResponse;
+            DescribeCluster = 60, 0..=2, 0, DescribeClusterRequest, DescribeClusterResponse;
         }
     };
 }
@@ -48,7 +55,7 @@ macro_rules! with_apis {
 pub(crate) use with_apis;
 
 macro_rules! declare {
-    ($($name:ident = $key:literal, $versions:expr, $request:ident, $response:ident;)*) => {
+    ($($name:ident = $key:literal, $versions:expr, $flexible:expr, $request:ident, $response:ident;)*) => {
         /// The number of a variant is the API's key.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Api {
@@ -66,6 +73,14 @@ macro_rules! declare {
                 match self {
                     $(Api::$name => $versions),*
                 }
+            }
+
+            /// The version with this number, and its encoding.
+            pub fn version(self, number: i16) -> Version {
+                let first_flexible = match self {
+                    $(Api::$name => $flexible),*
+                };
+                Version { number, is_flexible: number >= first_flexible }
             }
 
             /// The name in metrics, logs and traces, such as `KafkaProduce`.

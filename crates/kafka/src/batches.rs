@@ -1,6 +1,6 @@
 //! [`Batches`]: the records of one partition in the response to a fetch.
 
-use crate::wire::{BadMessage, Decoder, Wire};
+use crate::wire::{BadMessage, Decoder, Length, Version, Wire};
 use bytes::Bytes;
 use seedlog_records::Batch;
 
@@ -14,9 +14,9 @@ const NO_LEADER_EPOCH: i32 = -1;
 pub struct Batches(pub Vec<(i64, Batch)>);
 
 impl Wire for Batches {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
         let length: usize = self.0.iter().map(|(_, batch)| batch.bytes().len()).sum();
-        (length as i32).encode(version, out);
+        Length(Some(length)).encode(version, out);
         out.reserve(length);
         for (first_offset, batch) in &self.0 {
             let counted = &batch.bytes()[PREFIX_BYTES..];

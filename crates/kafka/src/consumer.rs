@@ -1,10 +1,10 @@
 //! The subscriptions and assignments of a group whose protocol type is `consumer`. Each begins with its version, and a
-//! later version only adds fields at the end.
+//! later version only adds fields at the end. No version is flexible.
 //!
 //! Source: `ConsumerProtocolSubscription.json` and `ConsumerProtocolAssignment.json` of Apache Kafka.
 
 use crate::messages::ByTopic;
-use crate::wire::{Decoder, Wire, messages};
+use crate::wire::{Decoder, Version, Wire, messages};
 use bytes::Bytes;
 
 pub const PROTOCOL_TYPE: &str = "consumer";
@@ -40,12 +40,12 @@ impl Assignment {
 
 fn encode(message: &impl Wire, version: i16) -> Bytes {
     let mut out = version.to_be_bytes().to_vec();
-    message.encode(version, &mut out);
+    message.encode(Version::classic(version), &mut out);
     out.into()
 }
 
 /// `None` if the bytes are no such message.
 pub fn decode<M: Wire>(bytes: &[u8]) -> Option<M> {
     let (version, rest) = bytes.split_first_chunk()?;
-    M::decode(&mut Decoder::of_request(rest, i16::from_be_bytes(*version))).ok()
+    M::decode(&mut Decoder::of_request(rest, Version::classic(i16::from_be_bytes(*version)))).ok()
 }

@@ -1,6 +1,6 @@
 //! The error codes that seedlog sends.
 
-use crate::wire::{BadMessage, Decoder, Wire};
+use crate::wire::{BadMessage, Decoder, Version, Wire};
 use std::fmt;
 
 /// The default is [`ErrorCode::NONE`].
@@ -43,6 +43,7 @@ codes! {
     TOPIC_AUTHORIZATION_FAILED = 29, false;
     GROUP_AUTHORIZATION_FAILED = 30, false;
     CLUSTER_AUTHORIZATION_FAILED = 31, false;
+    INVALID_TIMESTAMP = 32, false;
     UNSUPPORTED_SASL_MECHANISM = 33, false;
     UNSUPPORTED_VERSION = 35, false;
     TOPIC_ALREADY_EXISTS = 36, false;
@@ -64,7 +65,11 @@ codes! {
     MEMBER_ID_REQUIRED = 79, false;
     GROUP_MAX_SIZE_REACHED = 81, false;
     FENCED_INSTANCE_ID = 82, false;
+    GROUP_SUBSCRIBED_TO_TOPIC = 86, false;
     INVALID_RECORD = 87, false;
+    UNKNOWN_TOPIC_ID = 100, true;
+    MISMATCHED_ENDPOINT_TYPE = 114, false;
+    UNSUPPORTED_ENDPOINT_TYPE = 115, false;
 }
 
 impl ErrorCode {
@@ -86,7 +91,7 @@ impl fmt::Debug for ErrorCode {
 }
 
 impl Wire for ErrorCode {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
         self.0.encode(version, out);
     }
 

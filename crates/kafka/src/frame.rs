@@ -1,12 +1,14 @@
 //! The frames on a connection. A node answers in the order of the requests.
 //!
 //! ```text
-//! request:  | length i32 | API key i16 | version i16 | correlation id i32 | client id | message |
-//! response: | length i32 | correlation id i32 | message |
+//! request:  | length i32 | API key i16 | version i16 | correlation id i32 | client id | tagged fields | message |
+//! response: | length i32 | correlation id i32 | tagged fields | message |
 //! ```
+//!
+//! Only flexible versions have the tagged fields. The client id always has the classic encoding.
 
-use crate::api::Request;
-use crate::wire::{Wire, messages};
+use crate::api::{Api, Request};
+use crate::wire::{BadMessage, Decoder, Version, Wire, encode_no_tags, messages};
 
 messages! {
     RequestHeader {
@@ -18,22 +20,56 @@ messages! {
     }
 }
 
+impl RequestHeader {
+    /// The encoding of the frame's length and of these fields.
+    pub const VERSION: Version = Version::classic(0);
+}
+
 /// A whole frame, with its length.
 pub fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32, client_id: &str) -> Vec<u8> {
     let client_id = Some(client_id.to_owned());
-    frame(&RequestHeader { api_key: R::API as i16, version, correlation_id, client_id }, request, version)
+    let header = RequestHeader { api_key: R::API as i16, version, correlation_id, client_id };
+    let version = R::API.version(version);
+    frame(|out| {
+        header.encode(RequestHeader::VERSION, out);
+        encode_no_tags(version, out);
+        request.encode_tagged(version, out);
+    })
 }
 
 /// A whole frame, with its length.
-pub fn response_frame(response: &impl Wire, version: i16, correlation_id: i32) -> Vec<u8> {
-    frame(&correlation_id, response, version)
+pub fn response_frame(api: Api, response: &impl Wire, version: i16, correlation_id: i32) -> Vec<u8> {
+    let version = api.version(version);
+    frame(|out| {
+        correlation_id.encode(version, out);
+        if has_response_tags(api) {
+            encode_no_tags(version, out);
+        }
+        response.encode_tagged(version, out);
+    })
 }
 
-fn frame(header: &impl Wire, message: &impl Wire, version: i16) -> Vec<u8> {
+/// Decodes the bytes that follow the correlation id in the response to an `R`.
+///
+/// # Errors
+/// The first fault of the bytes.
+pub fn decode_response<R: Request>(bytes: &[u8], version: i16) -> Result<R::Response, BadMessage> {
+    let mut decoder = Decoder::of_response(bytes, R::API.version(version));
+    if has_response_tags(R::API) {
+        decoder.skip_tags()?;
+    }
+    R::Response::decode_tagged(&mut decoder)
+}
+
+/// A client reads the response to ApiVersions before it knows which encodings the node has.
+fn has_response_tags(api: Api) -> bool {
+    api != Api::ApiVersions
+}
+
+fn frame(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::with_capacity(128);
-    0_i32.encode(version, &mut out);
-    header.encode(version, &mut out);
-    message.encode(version, &mut out);
+    out.resize(size_of::<i32>(), 0);
+    write(&mut out);
     let (length, rest) = out.split_at_mut(size_of::<i32>());
     length.copy_from_slice(&(rest.len() as i32).to_be_bytes());
     out

@@ -2,7 +2,7 @@
 
 use crate::api::{Api, with_apis};
 use crate::messages;
-use crate::wire::{Decoder, Wire};
+use crate::wire::{Decoder, Version, Wire};
 
 /// The first two bytes select an API and its version. The rest is decoded as its request and as its response.
 ///
@@ -11,9 +11,9 @@ use crate::wire::{Decoder, Wire};
 pub fn message(bytes: &[u8]) {
     let [api, version, bytes @ ..] = bytes else { return };
     let api = Api::ALL[usize::from(*api) % Api::ALL.len()];
-    let version = api.versions().start() + i16::from(*version) % api.versions().len() as i16;
+    let version = api.version(api.versions().start() + i16::from(*version) % api.versions().len() as i16);
     macro_rules! check {
-        ($($name:ident = $key:literal, $versions:expr, $request:ident, $response:ident;)*) => {
+        ($($name:ident = $key:literal, $versions:expr, $flexible:expr, $request:ident, $response:ident;)*) => {
             match api {$(
                 Api::$name => {
                     round_trip::<messages::$request>(bytes, version);
@@ -25,14 +25,14 @@ pub fn message(bytes: &[u8]) {
     with_apis!(check);
 }
 
-fn round_trip<M: Wire>(bytes: &[u8], version: i16) {
+fn round_trip<M: Wire>(bytes: &[u8], version: Version) {
     let Some(first) = reencoded::<M>(bytes, version) else { return };
     assert!(first.len() <= bytes.len());
     assert_eq!(reencoded::<M>(&first, version), Some(first));
 }
 
-fn reencoded<M: Wire>(bytes: &[u8], version: i16) -> Option<Vec<u8>> {
+fn reencoded<M: Wire>(bytes: &[u8], version: Version) -> Option<Vec<u8>> {
     let mut out = Vec::new();
-    M::decode(&mut Decoder::of_request(bytes, version)).ok()?.encode(version, &mut out);
+    M::decode_tagged(&mut Decoder::of_request(bytes, version)).ok()?.encode_tagged(version, &mut out);
     Some(out)
 }

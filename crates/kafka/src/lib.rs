@@ -1,5 +1,4 @@
-//! The requests and responses of Kafka's protocol, in the versions before its "flexible" encoding. This crate has no
-//! I/O and no clock.
+//! The requests and responses of Kafka's protocol. This crate has no I/O and no clock.
 //!
 //! [`Api`] lists the APIs and their versions. Each message is a struct that implements [`Wire`]. The decoder takes
 //! memory only for bytes that it has.
@@ -21,5 +20,5 @@ mod wire;
 pub use api::{Api, Request};
 pub use batches::Batches;
 pub use error_code::ErrorCode;
-pub use frame::{RequestHeader, request_frame, response_frame};
-pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Wire};
+pub use frame::{RequestHeader, decode_response, request_frame, response_frame};
+pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Length, NO_UUID, Uuid, Varint, Version, Wire};

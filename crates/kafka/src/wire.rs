@@ -1,12 +1,22 @@
-//! The types of fields. All numbers are big endian, and a length of -1 means null.
+//! The types of fields. Fixed-size numbers are big endian.
 //!
 //! ```text
-//! string: | length i16 | UTF-8 |      bytes: | length i32 | bytes |      array: | count i32 | elements |
+//!           classic (-1 means null)       flexible (0 means null)
+//! string:   | length i16 | UTF-8 |        | length + 1 varint | UTF-8 |
+//! bytes:    | length i32 | bytes |        | length + 1 varint | bytes |
+//! array:    | count i32 | elements |      | count + 1 varint | elements |
+//! ```
+//!
+//! In the flexible encoding (KIP-482), a message and each struct in an array end with optional tagged fields. This
+//! codec writes none and skips all:
+//!
+//! ```text
+//! | count varint | for each field: tag varint, length varint, bytes |
 //! ```
 
 use bytes::Bytes;
 
-/// The most elements of all arrays of one request. A request for all topics and partitions has a third of them.
+/// The most array elements and tagged fields in a request. A request for all topics and partitions has a third of them.
 pub const ELEMENTS_MAX: usize = 32 << 10;
 
 /// Why bytes are no valid message.
@@ -16,46 +26,95 @@ pub enum BadMessage {
     Short { missing: usize },
     #[error("a field has the length {found}, expected at least 0")]
     Length { found: i32 },
+    #[error("a varint has more than 5 bytes, or is larger than {}", i32::MAX)]
+    Varint,
     #[error("a string is not UTF-8")]
     Text,
+    #[error("a string has {found} bytes, the limit is {STRING_BYTES_MAX}")]
+    LongText { found: usize },
     #[error("the arrays of the message have at least {found} elements, the limit is {max}")]
     Elements { found: usize, max: usize },
     #[error("a record batch has an invalid header")]
     Batch,
 }
 
+/// A version of an API, and the encoding that it uses. See [`Api::version`](crate::Api::version).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Version {
+    pub number: i16,
+    pub is_flexible: bool,
+}
+
+impl Version {
+    /// For data that never uses the flexible encoding.
+    pub const fn classic(number: i16) -> Version {
+        Version { number, is_flexible: false }
+    }
+}
+
 /// A message, or a field of one.
+///
+/// Messages and array elements use the `_tagged` methods. A struct that is a direct field of another struct only groups
+/// some of its fields, and so has no tagged fields of its own.
 pub trait Wire: Sized {
+    const IS_STRUCT: bool = false;
+
     /// Appends the fields that this version of the API has. A string is cut to 32,767 bytes.
-    fn encode(&self, version: i16, out: &mut Vec<u8>);
+    fn encode(&self, version: Version, out: &mut Vec<u8>);
 
     /// Fields that the decoder's version lacks get their default values.
     ///
     /// # Errors
     /// The first fault of the bytes.
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage>;
+
+    /// As [`Wire::encode`], and ends a struct with an empty list of tagged fields.
+    fn encode_tagged(&self, version: Version, out: &mut Vec<u8>) {
+        self.encode(version, out);
+        if Self::IS_STRUCT {
+            encode_no_tags(version, out);
+        }
+    }
+
+    /// As [`Wire::decode`], and skips the tagged fields at the end of a struct.
+    ///
+    /// # Errors
+    /// The first fault of the bytes.
+    fn decode_tagged(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        let value = Self::decode(from)?;
+        if Self::IS_STRUCT {
+            from.skip_tags()?;
+        }
+        Ok(value)
+    }
+}
+
+pub(crate) fn encode_no_tags(version: Version, out: &mut Vec<u8>) {
+    if version.is_flexible {
+        Varint(0).encode(version, out);
+    }
 }
 
 /// A position in the bytes of a message.
 pub struct Decoder<'a> {
     pub(crate) rest: &'a [u8],
-    pub(crate) version: i16,
+    pub(crate) version: Version,
     elements: usize,
     elements_max: usize,
 }
 
 impl<'a> Decoder<'a> {
     /// Accepts at most [`ELEMENTS_MAX`] elements, because an element is much larger in memory than on the wire.
-    pub fn of_request(bytes: &'a [u8], version: i16) -> Decoder<'a> {
+    pub fn of_request(bytes: &'a [u8], version: Version) -> Decoder<'a> {
         Decoder { rest: bytes, version, elements: 0, elements_max: ELEMENTS_MAX }
     }
 
     /// Accepts at most one element for each byte.
-    pub fn of_response(bytes: &'a [u8], version: i16) -> Decoder<'a> {
+    pub fn of_response(bytes: &'a [u8], version: Version) -> Decoder<'a> {
         Decoder { elements_max: bytes.len(), ..Decoder::of_request(bytes, version) }
     }
 
-    /// The number of elements in all arrays so far.
+    /// The number of array elements and tagged fields so far.
     pub fn elements(&self) -> usize {
         self.elements
     }
@@ -65,8 +124,34 @@ impl<'a> Decoder<'a> {
         self.rest.split_off(..length).ok_or(BadMessage::Short { missing })
     }
 
-    /// Reads a length of the type `L`. `None` means null.
+    fn count_elements(&mut self, count: usize) -> Result<(), BadMessage> {
+        self.elements += count;
+        if self.elements > self.elements_max {
+            return Err(BadMessage::Elements { found: self.elements, max: self.elements_max });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn skip_tags(&mut self) -> Result<(), BadMessage> {
+        if !self.version.is_flexible {
+            return Ok(());
+        }
+        let Varint(count) = Varint::decode(self)?;
+        self.count_elements(count)?;
+        for _ in 0..count {
+            let _tag = Varint::decode(self)?;
+            let Varint(length) = Varint::decode(self)?;
+            self.take(length)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a length that has the type `L` in the classic encoding. `None` means null.
     fn length<L: Wire + Into<i32>>(&mut self) -> Result<Option<usize>, BadMessage> {
+        if self.version.is_flexible {
+            let Varint(plus_one) = Varint::decode(self)?;
+            return Ok(plus_one.checked_sub(1));
+        }
         match L::decode(self)?.into() {
             -1 => Ok(None),
             found => usize::try_from(found).map(Some).map_err(|_| BadMessage::Length { found }),
@@ -79,7 +164,7 @@ const NULL: BadMessage = BadMessage::Length { found: -1 };
 macro_rules! numbers {
     ($($number:ty),*) => {$(
         impl Wire for $number {
-            fn encode(&self, _: i16, out: &mut Vec<u8>) {
+            fn encode(&self, _: Version, out: &mut Vec<u8>) {
                 out.extend_from_slice(&self.to_be_bytes());
             }
 
@@ -90,10 +175,73 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(i8, i16, i32, i64);
+numbers!(i8, i16, i32, i64, u128);
+
+/// The id of a topic.
+pub type Uuid = u128;
+/// Stands for a missing id.
+pub const NO_UUID: Uuid = 0;
+
+/// A number up to `i32::MAX` in one to five bytes. Each byte has seven bits of the number, the lowest ones first, and
+/// its high bit says whether another byte follows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Varint(pub usize);
+
+impl Wire for Varint {
+    fn encode(&self, _: Version, out: &mut Vec<u8>) {
+        let mut rest = self.0;
+        while rest >= 0x80 {
+            out.push(rest as u8 | 0x80);
+            rest >>= 7;
+        }
+        out.push(rest as u8);
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        let mut value = 0_u64;
+        for position in 0..5 {
+            let byte = from.take(1)?[0];
+            value |= u64::from(byte & 0x7f) << (7 * position);
+            if byte < 0x80 {
+                let value = i32::try_from(value).map_err(|_| BadMessage::Varint)?;
+                return Ok(Varint(value as usize));
+            }
+        }
+        Err(BadMessage::Varint)
+    }
+}
+
+/// The length before bytes or an array. `None` means null.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Length(pub Option<usize>);
+
+impl Wire for Length {
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
+        if version.is_flexible {
+            Varint(self.0.map_or(0, |length| length + 1)).encode(version, out);
+        } else {
+            self.0.map_or(-1, |length| length as i32).encode(version, out);
+        }
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        from.length::<i32>().map(Length)
+    }
+}
+
+/// The limit in both encodings.
+const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
+fn encode_string_length(length: Option<usize>, version: Version, out: &mut Vec<u8>) {
+    if version.is_flexible {
+        Length(length).encode(version, out);
+    } else {
+        length.map_or(-1, |length| length as i16).encode(version, out);
+    }
+}
 
 impl Wire for bool {
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
+    fn encode(&self, _: Version, out: &mut Vec<u8>) {
         out.push((*self).into());
     }
 
@@ -103,9 +251,9 @@ impl Wire for bool {
 }
 
 impl Wire for String {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
-        let length = self.floor_char_boundary(i16::MAX as usize);
-        (length as i16).encode(version, out);
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
+        let length = self.floor_char_boundary(STRING_BYTES_MAX);
+        encode_string_length(Some(length), version, out);
         out.extend_from_slice(&self.as_bytes()[..length]);
     }
 
@@ -115,23 +263,26 @@ impl Wire for String {
 }
 
 impl Wire for Option<String> {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
         match self {
             Some(text) => text.encode(version, out),
-            None => (-1_i16).encode(version, out),
+            None => encode_string_length(None, version, out),
         }
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
         let Some(length) = from.length::<i16>()? else { return Ok(None) };
+        if length > STRING_BYTES_MAX {
+            return Err(BadMessage::LongText { found: length });
+        }
         Ok(Some(str::from_utf8(from.take(length)?).map_err(|_| BadMessage::Text)?.to_owned()))
     }
 }
 
 /// Null is read as empty: no API tells the two apart.
 impl Wire for Bytes {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
-        (self.len() as i32).encode(version, out);
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
+        Length(Some(self.len())).encode(version, out);
         out.extend_from_slice(self);
     }
 
@@ -142,9 +293,9 @@ impl Wire for Bytes {
 }
 
 impl<T: Wire> Wire for Vec<T> {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
-        (self.len() as i32).encode(version, out);
-        self.iter().for_each(|element| element.encode(version, out));
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
+        Length(Some(self.len())).encode(version, out);
+        self.iter().for_each(|element| element.encode_tagged(version, out));
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
@@ -153,20 +304,17 @@ impl<T: Wire> Wire for Vec<T> {
 }
 
 impl<T: Wire> Wire for Option<Vec<T>> {
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
+    fn encode(&self, version: Version, out: &mut Vec<u8>) {
         match self {
             Some(elements) => elements.encode(version, out),
-            None => (-1_i32).encode(version, out),
+            None => Length(None).encode(version, out),
         }
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
         let Some(count) = from.length::<i32>()? else { return Ok(None) };
-        from.elements += count;
-        if from.elements > from.elements_max {
-            return Err(BadMessage::Elements { found: from.elements, max: from.elements_max });
-        }
-        (0..count).map(|_| T::decode(from)).collect::<Result<_, _>>().map(Some)
+        from.count_elements(count)?;
+        (0..count).map(|_| T::decode_tagged(from)).collect::<Result<_, _>>().map(Some)
     }
 }
 
@@ -194,15 +342,17 @@ macro_rules! messages {
         // A message may have no fields.
         #[allow(unused_variables, unused_mut)]
         impl $(<$parameter: $crate::Wire>)? $crate::Wire for $name $(<$parameter>)? {
-            fn encode(&self, version: i16, out: &mut Vec<u8>) {
-                $($(if ($versions).contains(&version))? {
+            const IS_STRUCT: bool = true;
+
+            fn encode(&self, version: $crate::Version, out: &mut Vec<u8>) {
+                $($(if ($versions).contains(&version.number))? {
                     $crate::Wire::encode(&self.$field, version, out);
                 })*
             }
 
             fn decode(from: &mut $crate::Decoder<'_>) -> Result<Self, $crate::BadMessage> {
                 let mut message = Self::default();
-                $($(if ($versions).contains(&from.version))? {
+                $($(if ($versions).contains(&from.version.number))? {
                     message.$field = $crate::Wire::decode(from)?;
                 })*
                 Ok(message)

@@ -64,16 +64,21 @@ pub use state::command::Command;
 pub use state::entry::{BadPayload, Entry, EntryId, Kind};
 pub use state::extents::{EXTENTS_MAX, Location};
 pub use state::generation::{Generation, GroupMember};
-pub use state::groups::{Committed, Committer, GROUP_BYTES_MAX, Group, GroupChange, Groups, REBALANCES_KEPT};
+pub use state::groups::{
+    Committed, Committer, GROUP_BYTES_MAX, Group, GroupChange, Groups, METADATA_BYTES_MAX, REBALANCES_KEPT,
+};
 pub use state::level::FeatureLevel;
 pub use state::needed_level::{Unreadable, needed_level};
 pub use state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 pub use state::producers::Producers;
 pub use state::refusal::{BadGroup, BadTopic, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
-pub use state::settings::{CleanupPolicy, Fence, Retention, Settings, TopicChange};
+pub use state::settings::{
+    CONFIG_BYTES_MAX, CleanupPolicy, ConfigChange, ConfigDefinition, ConfigKey, Fence, Retention, Settings, Support,
+    TopicChange, ValueType, WriteLimits,
+};
 pub use state::state_machine::{Outcome, State, Step};
-pub use state::topics::{PARTITIONS_MAX, TOPICS_MAX, Topic, TopicInfo, Topics};
+pub use state::topics::{PARTITIONS_MAX, TOPICS_MAX, Topic, TopicInfo, Topics, is_reserved};
 pub use values::{Value, values};
 pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};
 pub use writer::Writer;

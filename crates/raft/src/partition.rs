@@ -2,7 +2,7 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState, ProducerSequence};
+use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState, ProducerSequence, WriteLimits};
 use seedlog_runtime::select;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
@@ -39,7 +39,31 @@ impl Partition {
 
     /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.
     pub fn shows_append_time(&self) -> bool {
-        self.node.applied().state.topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time)
+        self.node
+            .applied()
+            .state
+            .topics
+            .with_settings(self.id)
+            .is_some_and(|(_, settings)| settings.shows_append_time())
+    }
+
+    /// [`seedlog_log::Settings::write_limits`] in the applied state of this node.
+    pub fn write_limits(&self) -> WriteLimits {
+        let topics = &self.node.applied().state.topics;
+        topics.with_settings(self.id).map(|(_, settings)| settings.write_limits()).unwrap_or_default()
+    }
+
+    /// Whether the applied state of this node has this batch of `count` records among the producer's last ones.
+    pub fn has_appended(&self, producer: ProducerSequence, count: u32) -> bool {
+        matches!(self.node.applied().state.producers.check(producer, self.id, count), Ok(Some(_)))
+    }
+
+    /// The partition in the applied state of this node.
+    ///
+    /// # Errors
+    /// If the topic was deleted.
+    pub fn state(&self) -> Result<PartitionState, ReadError> {
+        self.applied().map(|(state, _)| state)
     }
 
     /// The partition at the last applied entry, and this entry.

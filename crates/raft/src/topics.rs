@@ -40,10 +40,14 @@ impl Node {
         // The change goes on if its caller stops waiting, so a task holds the turn.
         let node = self.clone();
         let outcome = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) }).await;
-        match outcome.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?.0? {
-            Outcome::Topic(topic) => Ok(*topic),
-            other => Err(ProduceError::unexpected(&other)),
-        }
+        topic_of(outcome.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?.0?)
+    }
+}
+
+fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProduceError> {
+    match outcome {
+        Outcome::Topic(topic) => Ok(*topic),
+        other => Err(ProduceError::unexpected(&other)),
     }
 }
 
@@ -72,16 +76,22 @@ impl Topics {
     }
 
     /// Checks the creation of a topic, or the change of the topic `existing`, against the applied state of this node.
+    /// Returns the topic as it would be.
     ///
     /// # Errors
     /// The refusal that the log would give.
-    pub fn dry_run(&self, name: &str, existing: Option<TopicId>, change: TopicChange) -> Result<(), Refusal> {
+    pub fn dry_run(
+        &self,
+        name: &str,
+        existing: Option<TopicId>,
+        change: TopicChange,
+    ) -> Result<TopicInfo, ProduceError> {
         let mut state = self.node.applied().state.clone();
         let command = match existing {
             Some(topic) => Command::SetTopic { topic, change },
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
-        state.try_out(command).map(drop)
+        topic_of(state.try_out(command)?)
     }
 
     /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not hand
@@ -159,6 +169,10 @@ impl Monitor {
     /// Sorted.
     pub fn topic_names(&self) -> Vec<String> {
         self.node.applied().state.topics.iter().map(|topic| topic.name.to_string()).collect()
+    }
+
+    pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
+        Some(self.node.applied().state.topics.get(id)?.name.clone())
     }
 
     /// For how many milliseconds the leaders have counted the age of records.

@@ -30,8 +30,6 @@ const UNSENT_BYTES_MAX: u32 = 128 << 10;
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The shortest time between two warnings with the same reason.
 const WARN_EVERY: Duration = Duration::from_secs(60);
-/// How many reasons have such a time. The clients choose some of the words.
-const REASONS_MAX: usize = 64;
 
 static OPEN: AtomicU64 = AtomicU64::new(0);
 static ENDED: Notify = Notify::const_new();
@@ -39,7 +37,7 @@ static REFUSED: AtomicU64 = AtomicU64::new(0);
 static SILENT: AtomicU64 = AtomicU64::new(0);
 static FAILED: AtomicU64 = AtomicU64::new(0);
 static FLOODING: AtomicU64 = AtomicU64::new(0);
-static WARNED: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
+static WARNINGS: Warnings = Warnings::new(64);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionCounts {
@@ -137,10 +135,28 @@ pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
 
 /// Logs a warning, unless there was one for the same reason within the last minute.
 pub(crate) fn warn(reason: &str, what: &str) {
-    let mut warned = WARNED.lock().expect("no holder panics");
-    warned.retain(|_, last| last.elapsed() < WARN_EVERY);
-    if warned.len() < REASONS_MAX && !warned.contains_key(reason) {
-        warned.insert(reason.to_owned(), clock::now());
-        tracing::warn!("{what}");
+    WARNINGS.warn(reason, what);
+}
+
+/// Limits the rate of warnings that clients can cause.
+pub(crate) struct Warnings {
+    /// The most lines in a minute. Clients choose some of the words of a reason.
+    reasons_max: usize,
+    last_by_reason: Mutex<BTreeMap<String, Instant>>,
+}
+
+impl Warnings {
+    pub const fn new(reasons_max: usize) -> Warnings {
+        Warnings { reasons_max, last_by_reason: Mutex::new(BTreeMap::new()) }
+    }
+
+    /// As [`warn`], within this limit.
+    pub fn warn(&self, reason: &str, what: &str) {
+        let mut warned = self.last_by_reason.lock().expect("no holder panics");
+        warned.retain(|_, last| last.elapsed() < WARN_EVERY);
+        if warned.len() < self.reasons_max && !warned.contains_key(reason) {
+            warned.insert(reason.to_owned(), clock::now());
+            tracing::warn!("{what}");
+        }
     }
 }

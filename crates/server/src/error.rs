@@ -4,7 +4,7 @@ use crate::open::name_or_default;
 use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_log::{BadGroup, Refusal};
+use seedlog_log::{BadGroup, BadTopic, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 
 impl Service {
@@ -112,6 +112,10 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         Refusal::TopicExists => ApiError::TopicExists { name },
         Refusal::Mirrored => ApiError::Mirrored { name },
         Refusal::NotMirrored => ApiError::NotMirrored { name },
+        Refusal::BatchTooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
+        Refusal::Topic(bad @ (BadTopic::ConfigBytes { .. } | BadTopic::CompactionLag { .. })) => {
+            ApiError::InvalidConfig { what: bad.to_string() }
+        }
         Refusal::Topic(bad) => ApiError::TopicRefused { what: bad.to_string() },
         Refusal::Group(BadGroup::Unknown) => ApiError::UnknownGroup { name },
         Refusal::Group(

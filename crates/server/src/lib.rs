@@ -47,8 +47,10 @@ mod similar;
 mod stopping;
 #[cfg(all(test, feature = "http"))]
 mod testing;
+mod topic_configs;
 mod topics;
 mod traffic;
+mod valid_batch;
 
 pub use client_addrs::{BadClientAddrs, ClientAddrs};
 pub use endpoints::{Endpoints, Stage};

@@ -1,5 +1,7 @@
 //! Limits for the size of a request and its answer.
 
+use seedlog_log::WriteLimits;
+use seedlog_records::HEADER_BYTES;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 
 /// The most records in one answer. Each needs at most 64 bytes of framing, so an answer with [`READ_BYTES_MAX`] and one
@@ -16,7 +18,7 @@ pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// The configurable limits. They are stricter than those of the transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// The bytes of one record: value, key and headers.
+    /// The bytes of one record: value, key and headers. A topic's `max.message.bytes` replaces this limit.
     pub record_bytes_max: usize,
     /// The bytes of one atomic batch without its header, before and after compression.
     pub batch_bytes_max: usize,
@@ -45,7 +47,26 @@ pub struct BadLimit {
 /// The largest `batch_bytes_max`. A larger batch could not be read back in one answer.
 const BATCH_BYTES_CEILING: usize = seedlog_api::DECOMPRESSED_BYTES_MAX;
 
+/// In a batch, a record needs up to this many bytes more than its key, value and headers.
+const RECORD_FRAMING_BYTES: usize = 64;
+
 impl Limits {
+    /// The largest record that a topic accepts, however well the record compresses.
+    pub(crate) fn record_ceiling(&self, topic: WriteLimits) -> usize {
+        match topic.message_bytes_max {
+            Some(_) => self.batch_bytes_max - RECORD_FRAMING_BYTES,
+            None => self.record_bytes_max,
+        }
+    }
+
+    /// The limits within which a topic accepts uncompressed records.
+    pub(crate) fn of_topic(&self, topic: WriteLimits) -> Limits {
+        let Some(message_bytes_max) = topic.message_bytes_max else { return self.clone() };
+        let batch_bytes_max = message_bytes_max.saturating_sub(HEADER_BYTES).min(self.batch_bytes_max);
+        let record_bytes_max = batch_bytes_max.saturating_sub(RECORD_FRAMING_BYTES);
+        Limits { record_bytes_max, batch_bytes_max, ..self.clone() }
+    }
+
     /// # Errors
     /// The first limit that is out of its range.
     pub fn check(&self) -> Result<(), BadLimit> {
@@ -53,8 +74,7 @@ impl Limits {
             if (min..=max).contains(&value) { Ok(()) } else { Err(BadLimit { name, value, min, max }) }
         };
         check_range("batch_bytes_max", self.batch_bytes_max, 1 << 10, BATCH_BYTES_CEILING)?;
-        // A batch with a single record needs up to 64 bytes more than the record.
-        check_range("record_bytes_max", self.record_bytes_max, 1, self.batch_bytes_max - 64)?;
+        check_range("record_bytes_max", self.record_bytes_max, 1, self.batch_bytes_max - RECORD_FRAMING_BYTES)?;
         check_range("in_flight_max", self.in_flight_max, 1, 1 << 16)?;
         check_range("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)
     }

@@ -11,7 +11,7 @@ use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Action, CLUSTER, Identity};
-use seedlog_log::{TopicChange, TopicId, TopicInfo};
+use seedlog_log::{TopicChange, TopicId, TopicInfo, is_reserved};
 use seedlog_raft::{Group, Monitor, Node, Partition, Topic};
 
 /// A caller who may do any of these with a group may list and describe it.
@@ -167,7 +167,7 @@ impl Opened<'_> {
     /// settings allow this.
     pub async fn confirmed_or_created(&self, partitions: u32, producer: Option<u64>) -> Result<Topic, ApiError> {
         match self.confirmed(None).await {
-            Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() => {}
+            Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() && !is_reserved(self.name) => {}
             found => return found,
         }
         // Each topic knows all producers.
@@ -191,9 +191,9 @@ impl Opened<'_> {
     }
 
     /// Checks the creation of the topic, or the change of `existing`, against the state of this node.
-    pub fn dry_run(&self, existing: Option<&Topic>, change: TopicChange) -> Result<(), ApiError> {
+    pub fn dry_run(&self, existing: Option<&Topic>, change: TopicChange) -> Result<TopicInfo, ApiError> {
         let checked = self.node.topics().dry_run(self.name, existing.map(Topic::id), change);
-        checked.map_err(|refusal| self.service.produce_error(refusal.into(), self.name))
+        checked.map_err(|error| self.service.produce_error(error, self.name))
     }
 
     pub fn deleted(&self) -> ApiError {

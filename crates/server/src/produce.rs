@@ -1,16 +1,17 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
 use crate::error::malformed;
-use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
+use crate::limits::Limits;
 use crate::open::{Opened, Target};
 use crate::partitioning;
 use crate::service::Service;
+use crate::valid_batch::ValidBatch;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
-use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, encode, is_field};
+use seedlog_api::{ApiError, encode};
 use seedlog_auth::Action;
 use seedlog_log::{Append, Conditions, Refusal, TopicId};
 use seedlog_raft::{ProduceError, Produced, Topic};
-use seedlog_records::{Batch, Compression, HEADER_BYTES, ProducerSequence};
+use seedlog_records::{BadBatch, Batch, Compression, ProducerSequence};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{blocking, clock};
 
@@ -73,17 +74,27 @@ impl Service {
         }
         let _growth = self.caller().account.charge(16 * request.records.len());
         let append = unchecked(request)?;
-        let append = Append { batch: self.examine(append.batch, check).await?, ..append };
+        let valid = self.examine(append.batch, ValidBatch::new::<ApiError>).await?;
+        let check_limits = || {
+            // All partitions have the same limits, and a batch with a sequence names its partition.
+            let partition = opened.local(topic_id).and_then(|topic| topic.partition(partition.unwrap_or(0)));
+            valid.check_for(partition.as_ref(), self.limits())
+        };
+        if check_limits().is_err() {
+            Box::pin(self.confirm()).await?;
+            check_limits()?;
+        }
+        let append = Append { batch: valid.batch, ..append };
         Ok(Write { service: self, opened, topic_id, partition, append, _growth })
     }
 
     /// Lets `read` go through the records. A small compressed batch can take milliseconds, so it does not use the
     /// threads of Raft.
-    pub(crate) async fn examine<T: Send + 'static>(
+    pub(crate) async fn examine<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
         &self,
         batch: Batch,
-        read: impl FnOnce(Batch, &Limits) -> Result<T, ApiError> + Send + 'static,
-    ) -> Result<T, ApiError> {
+        read: impl FnOnce(Batch, &Limits) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
         if batch.compression()? == Compression::None {
             return read(batch, self.limits());
         }
@@ -145,7 +156,7 @@ impl Write<'_> {
     }
 }
 
-/// Reads the fields of a request, and encodes its records if the client has not. [`check`] must follow.
+/// Reads the fields of a request, and encodes its records if the client has not. [`ValidBatch::new`] must follow.
 fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     let ProduceRequest { expected_offset, fencing_token, mirror, .. } = request;
     if mirror && expected_offset.is_none() {
@@ -169,49 +180,6 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     })
 }
 
-/// Checks every record, so that each reader can decode what the log stores.
-pub(crate) fn check(batch: Batch, limits: &Limits) -> Result<Batch, ApiError> {
-    let (mut all_headers, count, max) = (0, batch.count() as usize, limits.batch_bytes_max);
-    let batch = batch.check(max, |record| {
-        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-        let (index, mut bytes, mut headers, mut fields) =
-            (record.index as usize, length(record.key) + length(record.value), 0, 0);
-        for header in record.headers.clone() {
-            // The header for the field `type` does not count for the limits of a record.
-            if fields == 0 && is_field(header) {
-                fields += 1;
-            } else {
-                (bytes, headers) = (bytes + header.0.len() + length(header.1), headers + 1);
-            }
-        }
-        all_headers += headers + fields;
-        if headers > HEADERS_MAX {
-            return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
-        }
-        if count.max(index) + all_headers / 4 > ELEMENTS_MAX {
-            let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
-            return Err(malformed(format!(
-                "the batch has {count} records and at least {all_headers} headers; {limit}"
-            )));
-        }
-        let max = limits.record_bytes_max;
-        if bytes > max {
-            return Err(ApiError::RecordTooLarge { index, bytes, max });
-        }
-        let names: usize = record.headers.clone().map(|header| header.0.len()).sum();
-        if names > HEADER_NAMES_BYTES_MAX {
-            let limit = format!("the limit is {HEADER_NAMES_BYTES_MAX}");
-            return Err(malformed(format!("the names of the headers of record {index} have {names} bytes, {limit}")));
-        }
-        Ok(())
-    })?;
-    let bytes = batch.bytes().len() - HEADER_BYTES;
-    if bytes > max {
-        return Err(ApiError::BatchTooLarge { bytes, max });
-    }
-    Ok(batch)
-}
-
 fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiError> {
     match (request.producer_id, request.producer_epoch, request.sequence) {
         (0, 0, None) => Ok(None),
@@ -229,10 +197,14 @@ fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiErr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedlog_api::ELEMENTS_MAX;
     use seedlog_api::v1::{Header, Record};
 
     fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
-        unchecked(request).and_then(|append| Ok(Append { batch: check(append.batch, limits)?, ..append }))
+        let append = unchecked(request)?;
+        let valid = ValidBatch::new::<ApiError>(append.batch, limits)?;
+        valid.check_for(None, limits)?;
+        Ok(Append { batch: valid.batch, ..append })
     }
 
     fn record(value_bytes: usize) -> Record {

@@ -2,6 +2,7 @@
 
 use crate::open::Target;
 use crate::service::Service;
+use crate::topic_configs::key_named;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest,
@@ -10,14 +11,17 @@ use seedlog_api::v1::{
     TrimResponse,
 };
 use seedlog_auth::Action;
-use seedlog_log::{Settings, TopicInfo};
+use seedlog_log::{CleanupPolicy, ConfigChange, ConfigKey, Settings, TopicInfo};
+
+/// The API's name for Kafka's empty cleanup policy.
+const NO_CLEANUP: &str = "none";
 
 impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
-        let created = self.open(Action::Admin, &request.topic)?.create(change(request.settings)?).await?;
+        let created = self.open(Action::Admin, &request.topic)?.create(change(self, request.settings)?).await?;
         Ok(CreateTopicResponse { topic: Some(shown(created)) })
     }
 
@@ -58,11 +62,13 @@ impl Service {
         }
         let positions =
             positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
+        let limits = self.limits().of_topic(info.settings.write_limits());
         Ok(DescribeTopicResponse {
+            configs: self.describe_configs(&info.settings),
             topic: Some(shown(info)),
             producer: positions.collect(),
-            record_bytes_max: self.limits().record_bytes_max as u64,
-            batch_bytes_max: self.limits().batch_bytes_max as u64,
+            record_bytes_max: limits.record_bytes_max as u64,
+            batch_bytes_max: limits.batch_bytes_max as u64,
             counted_ms: self.monitor().counted_ms(),
         })
     }
@@ -71,8 +77,10 @@ impl Service {
     /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
     pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
         let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
-        let set =
-            topic.set(change(request.change)?).await.map_err(|error| self.produce_error(error, &request.topic))?;
+        let set = topic
+            .set(change(self, request.change)?)
+            .await
+            .map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(SetTopicResponse { topic: Some(shown(set)) })
     }
 
@@ -126,25 +134,51 @@ impl Service {
     }
 }
 
-fn change(given: Option<TopicChange>) -> Result<seedlog_log::TopicChange, ApiError> {
-    let TopicChange { partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy } =
-        given.unwrap_or_default();
-    let cleanup =
-        cleanup_policy.map(|name| name.parse()).transpose().map_err(|what| ApiError::TopicRefused { what })?;
-    Ok(seedlog_log::TopicChange {
+fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::TopicChange, ApiError> {
+    let TopicChange {
         partitions,
         bytes_max,
         age_ms_max,
         fencing_token,
         token_required,
         mirror_of,
-        shows_append_time: None,
-        cleanup,
-    })
+        cleanup_policy,
+        configs,
+    } = given.unwrap_or_default();
+    let mut change =
+        seedlog_log::TopicChange { partitions, fencing_token, token_required, mirror_of, ..Default::default() };
+    let mut add = |key: ConfigKey, config| match change.configs.insert(key, service.check_config(key, config)?) {
+        Some(_) => Err(ApiError::InvalidConfig { what: format!("{} is given twice", key.definition().name) }),
+        None => Ok(()),
+    };
+
+    for (key, limit) in [(ConfigKey::RetentionBytes, bytes_max), (ConfigKey::RetentionMs, age_ms_max)] {
+        let value = match limit {
+            None => continue,
+            Some(0) => -1,
+            Some(limit) => i64::try_from(limit).unwrap_or(i64::MAX),
+        };
+        add(key, ConfigChange::Set(value.to_string()))?;
+    }
+    if let Some(policy) = cleanup_policy {
+        let list = if policy == NO_CLEANUP { String::new() } else { policy };
+        add(ConfigKey::CleanupPolicy, ConfigChange::Set(list))?;
+    }
+    for config in configs {
+        add(key_named(&config.name)?, config.value.map_or(ConfigChange::Reset, ConfigChange::Set))?;
+    }
+    Ok(change)
 }
 
 fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
-    let Settings { retention, fence, mirror_of, cleanup, .. } = settings;
+    let retention = settings.retention();
+    let cleanup_policy = match settings.cleanup() {
+        CleanupPolicy { compacts: false, deletes: true } => "delete",
+        CleanupPolicy { compacts: true, deletes: false } => "compact",
+        CleanupPolicy { compacts: true, deletes: true } => "compact,delete",
+        CleanupPolicy { compacts: false, deletes: false } => NO_CLEANUP,
+    };
+    let Settings { fence, mirror_of, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,
@@ -159,6 +193,6 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         retention: Some(Retention { bytes_max: retention.bytes_max, age_ms_max: retention.age_ms_max }),
         fencing: Some(Fencing { token: fence.token, required: fence.required }),
         mirror_of,
-        cleanup_policy: cleanup.name().to_owned(),
+        cleanup_policy: cleanup_policy.to_owned(),
     }
 }

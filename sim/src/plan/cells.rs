@@ -10,7 +10,7 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 61] = [
+const RARE: [&str; 63] = [
     "relocated",
     "runs_that_relocate",
     "old_topic_relocated",
@@ -26,6 +26,8 @@ const RARE: [&str; 61] = [
     "kafka_sequence_wrapped",
     "kafka_record_fetched",
     "kafka_offset_by_time",
+    "kafka_settings_read_back",
+    "kafka_topic_id_unknown",
     "purge_with_several_topics",
     "topic_deleted",
     "refused_by_a_deleted_topic",

@@ -68,6 +68,7 @@ impl Default for Workload {
             cluster_consumers: 0,
             kafka_producers: 0,
             kafka_readers: 0,
+            kafka_admin: false,
             members: 0,
             patient_members: 0,
             kafka_members: 0,
@@ -152,6 +153,7 @@ mod tests {
             cluster_consumers = 0
             kafka_producers = 0
             kafka_readers = 0
+            kafka_admin = false
             members = 0
             patient_members = 0
             kafka_members = 0

@@ -147,6 +147,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         cluster_consumers,
         kafka_producers: has_kafka.into(),
         kafka_readers: has_kafka.into(),
+        kafka_admin: has_kafka,
         members: if groups.random_bool(0.3) { groups.random_range(2..=3) } else { 0 },
         patient_members: if groups.random_bool(0.2) { 3 } else { 0 },
         kafka_members: groups.random_bool(0.5).into(),

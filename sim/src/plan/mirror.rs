@@ -83,6 +83,7 @@ impl Plan {
             cluster_consumers: 0,
             kafka_producers: 0,
             kafka_readers: 0,
+            kafka_admin: false,
             members: 0,
             patient_members: 0,
             kafka_members: 0,

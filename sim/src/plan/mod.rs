@@ -172,6 +172,8 @@ pub struct Workload {
     pub kafka_producers: u32,
     /// Readers that speak Kafka's protocol.
     pub kafka_readers: u32,
+    /// Whether a client changes settings and offsets in Kafka's protocol, and another fetches by topic id.
+    pub kafka_admin: bool,
     /// Members of a consumer group that stall, die, are paused and return.
     pub members: u32,
     /// Members of another group that never exceed a timeout.

@@ -148,7 +148,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 7] = [
+    let changes: [fn(&mut Plan); 8] = [
+        |plan| plan.workload.kafka_admin = false,
         |plan| plan.workload.trim_ms_mean = 0,
         |plan| plan.workload.retention_ms_mean = 0,
         |plan| plan.workload.backup_ms_mean = 0,

@@ -42,11 +42,12 @@ const READING: [&str; 12] = [
     "KafkaFetch",
     "KafkaMetadata",
 ];
-const CHANGING: [&str; 15] = [
+const CHANGING: [&str; 16] = [
     "DeleteGroup",
     "Coordinate",
     "KafkaProduce",
     "KafkaDeleteRecords",
+    "KafkaOffsetDelete",
     "Produce",
     "ProduceStream",
     "RegisterProducer",

@@ -171,6 +171,8 @@ const SLOW_TAILS: u32 = 820;
 const REFUSED_WRITERS: u32 = 830;
 const TRIMMING_WRITERS: u32 = 840;
 const KAFKA_PRODUCERS: u32 = 640;
+const KAFKA_ADMIN: u32 = 650;
+const KAFKA_BY_ID: u32 = 651;
 const KAFKA_READERS: u32 = 660;
 #[cfg(madsim)]
 const MEMBERS: u32 = 670;
@@ -322,6 +324,12 @@ impl Clients {
         }
         for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
             reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::tail)));
+        }
+        if plan.workload.kafka_admin {
+            reading.push(self.admin.spawn(lasting(anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
+            for (topic, _) in plan.topics().into_iter().filter(|(topic, _)| plan.deletes(topic)) {
+                reading.push(self.admin.spawn(post(KAFKA_BY_ID, (topic, 0)).read(kafka::by_id::fetch)));
+            }
         }
         #[cfg(madsim)]
         {

@@ -7,7 +7,7 @@ use crate::status::{self, Member};
 use futures_util::future::join_all;
 use seedlog_agent::{broker_id, finding};
 use seedlog_client::kafka::Connection;
-use seedlog_client::kafka::messages::{ApiVersionsRequest, Broker, MetadataRequest, MetadataResponse};
+use seedlog_client::kafka::messages::{Broker, MetadataRequest, MetadataResponse};
 use seedlog_client::{Certainty, Dialer, Server};
 use seedlog_runtime::network::is_loopback;
 use seedlog_runtime::{clock, resolve};
@@ -139,10 +139,7 @@ async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
 /// # Errors
 /// Why no broker is there.
 async fn metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
-    let greeted = clock::timeout(ANSWER_MAX, async {
-        let mut connection = Connection::open(dialer, address).await?;
-        connection.call(&ApiVersionsRequest {}).await.map(|_| connection)
-    });
+    let greeted = clock::timeout(ANSWER_MAX, Connection::open(dialer, address));
     let greeted = greeted.await.map_err(|_| format!("no response within {ANSWER_MAX:?}"))?;
     let mut connection = greeted.map_err(|error| error.to_string())?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };

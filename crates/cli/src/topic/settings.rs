@@ -9,7 +9,8 @@ use crate::output::{self, Output, counted};
 use crate::question::confirm_current;
 use crate::size::Size;
 use clap::{ArgGroup, Args};
-use seedlog_client::{Retention, Topic, TopicChange};
+use seedlog_client::{ConfigChange, Retention, Topic, TopicChange};
+use seedlog_log::ConfigKey;
 use std::str::FromStr;
 
 #[derive(Debug, Args)]
@@ -42,9 +43,10 @@ Examples:
   seedlog topic set orders --max-age none          keeps the limit of the size
   seedlog topic set orders --none                  keeps all records
   seedlog topic set orders --partitions 6
+  seedlog topic set orders --config max.message.bytes=2000000
   seedlog topic set orders --writable              after the source of its mirror was lost")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
-    .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "none", "writable"]))]
+    .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "config", "none", "writable"]))]
 pub struct Set {
     #[command(flatten)]
     settings: Settings,
@@ -105,6 +107,36 @@ struct Settings {
     /// Kafka's cleanup.policy. With `compact` alone, the limits do not apply. Older values of a key are not removed yet
     #[arg(long, value_name = "POLICY", value_parser = ["delete", "compact", "compact,delete"])]
     cleanup_policy: Option<String>,
+
+    /// Another of Kafka's topic settings, such as max.message.bytes=2000000; the value `default` resets it. Repeatable
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_config)]
+    config: Vec<ConfigChange>,
+}
+
+const DEFAULT_VALUE: &str = "default";
+
+fn parse_config(given: &str) -> Result<ConfigChange, String> {
+    let (name, value) = given.split_once('=').ok_or("expected NAME=VALUE")?;
+    // These settings can delete records, and their own flags ask first.
+    let flag = match name {
+        "retention.ms" => "--max-age",
+        "retention.bytes" => "--max-bytes",
+        "cleanup.policy" => "--cleanup-policy",
+        _ => {
+            return Ok(ConfigChange {
+                name: name.to_owned(),
+                value: (value != DEFAULT_VALUE).then(|| value.to_owned()),
+            });
+        }
+    };
+    Err(format!("use {flag} to change {name}"))
+}
+
+fn config_line(config: &ConfigChange) -> String {
+    let value = config.value.as_deref().unwrap_or(DEFAULT_VALUE);
+    let reason = ConfigKey::named(&config.name).and_then(|key| key.definition().support.reason());
+    let note = reason.map(|reason| format!(" (no effect: {reason})"));
+    format!("{}: {value}{}\n", config.name, note.unwrap_or_default())
 }
 
 impl Settings {
@@ -119,6 +151,7 @@ impl Settings {
         Ok(TopicChange {
             partitions: self.partitions,
             cleanup_policy: self.cleanup_policy.clone(),
+            configs: self.config.clone(),
             bytes_max: self.max_bytes.map(|Limit(limit)| limit.map_or(0, |Size(bytes)| bytes)),
             age_ms_max: self.max_age.map(|Limit(limit)| limit.map_or(0, |Age(ms)| ms)),
             ..TopicChange::default()
@@ -143,7 +176,9 @@ pub async fn create(args: Create, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
     let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::change(&addr, error))?;
     let partitions = counted(topic.partitions.len() as u64, "partition");
-    let text = format!("created the topic {name:?} with {partitions}; retention: {}\n", show::retention_text(&topic));
+    let mut text =
+        format!("created the topic {name:?} with {partitions}; retention: {}\n", show::retention_text(&topic));
+    text.extend(args.settings.config.iter().map(config_line));
     output::change(format, &show::as_json(&topic), &text)
 }
 
@@ -167,7 +202,8 @@ pub async fn set(args: Set, format: Output) -> Exit {
         has_retention.then(|| format!("retention: {}\n", show::retention_text(&topic))),
         change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
     ];
-    output::change(format, &show::as_json(&topic), &lines.into_iter().flatten().collect::<String>())
+    let text: String = lines.into_iter().flatten().chain(change.configs.iter().map(config_line)).collect();
+    output::change(format, &show::as_json(&topic), &text)
 }
 
 pub async fn fence(args: Fence, format: Output) -> Exit {
@@ -186,10 +222,10 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     const UNCOUNTED_MS_MAX: u64 = 65_000;
     let (stored, records) = (topic.retention.unwrap_or_default(), show::records(topic));
     let all = counted(records, "record");
-    if change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy) == show::KEEPS_ALL {
+    if show::keeps_all(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
         return None;
     }
-    let now = if topic.cleanup_policy == show::KEEPS_ALL { Retention::default() } else { stored };
+    let now = if show::keeps_all(&topic.cleanup_policy) { Retention::default() } else { stored };
     let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max.min(log_age_ms) } else { log_age_ms };
     let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));

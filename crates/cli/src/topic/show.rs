@@ -9,7 +9,7 @@ use crate::size::Size;
 use crate::table::table;
 use clap::Args;
 use indicatif::DecimalBytes;
-use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic};
+use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig};
 use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
@@ -30,8 +30,10 @@ pub struct Describe {
     topic: Named,
 }
 
-/// With this cleanup policy, the limits do not apply.
-pub const KEEPS_ALL: &str = "compact";
+/// Whether a topic with this cleanup policy ignores its retention limits.
+pub fn keeps_all(cleanup_policy: &str) -> bool {
+    matches!(cleanup_policy, "compact" | "none")
+}
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&connection).await?;
@@ -69,6 +71,7 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     let mut json = as_json(&topic);
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
+    json["configs"] = described.configs.iter().map(config_json).collect();
     let settings = [
         ("records", format!("{} in {}", records(&topic), counted(topic.partitions.len() as u64, "partition"))),
         ("retention", retention_text(&topic)),
@@ -84,7 +87,24 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
         [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
     };
     let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered(&topic).map(row));
-    output::result(format, &json, &format!("{settings}\n{partitions}"))
+    let configs = configs_table(&described.configs);
+    output::result(format, &json, &format!("{settings}\n{configs}{partitions}"))
+}
+
+fn config_json(config: &TopicConfig) -> Value {
+    json!({ "name": config.name, "value": config.value, "has_effect": config.has_effect, "note": config.note })
+}
+
+/// The table and an empty line. Nothing if there are no settings.
+fn configs_table(configs: &[TopicConfig]) -> String {
+    if configs.is_empty() {
+        return String::new();
+    }
+    let row = |config: &TopicConfig| {
+        let note = if config.has_effect { config.note.clone() } else { format!("no effect: {}", config.note) };
+        [config.name.clone(), config.value.clone(), note]
+    };
+    table(["SETTING", "VALUE", "NOTE"], configs.iter().map(row)) + "\n"
 }
 
 /// The number of records in all partitions.
@@ -127,14 +147,14 @@ pub fn retention_text(topic: &Topic) -> String {
     let unit = if size.ends_with('B') { "" } else { " bytes" };
     let bytes = (bytes_max > 0).then(|| format!("at most {size}{unit} in each partition"));
     let limits = match (age, bytes) {
-        (age @ Some(_), bytes) | (age, bytes @ Some(_)) if topic.cleanup_policy != KEEPS_ALL => {
+        (age @ Some(_), bytes) | (age, bytes @ Some(_)) if !keeps_all(&topic.cleanup_policy) => {
             age.into_iter().chain(bytes).collect::<Vec<_>>().join(", ")
         }
         (None, None) => "all records are kept".to_owned(),
         _ => "all records are kept; the limits apply only with --cleanup-policy compact,delete".to_owned(),
     };
     match &*topic.cleanup_policy {
-        "delete" => limits,
+        "delete" | "none" => limits,
         policy => format!("{limits} ({policy}: older values of a key are not removed yet)"),
     }
 }

@@ -8,12 +8,12 @@ use seedlog_api::v1::GetServersRequest;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_client::Dialer;
 use seedlog_client::kafka::Connection;
-use seedlog_client::kafka::messages::{MetadataRequest, MetadataResponse};
+use seedlog_client::kafka::messages::{MetadataRequest, MetadataResponse, MetadataTopic};
 use tonic::transport::Endpoint;
 
 /// The metadata of the topic `default`, and the sorted addresses of its brokers. The leader is one of the brokers.
 async fn metadata(dialer: &Dialer, address: &str) -> (MetadataResponse, Vec<String>) {
-    let request = MetadataRequest { topics: Some(vec!["default".to_owned()]), ..MetadataRequest::default() };
+    let request = MetadataRequest { topics: Some(vec![MetadataTopic::named("default")]), ..MetadataRequest::default() };
     let response = Connection::open(dialer, address).await.unwrap().call(&request).await.unwrap();
     let leader = response.topics[0].partitions[0].leader_id;
     assert!(response.brokers.iter().any(|broker| broker.id == leader), "{response:?}");

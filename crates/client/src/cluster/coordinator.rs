@@ -3,7 +3,7 @@
 use super::Cluster;
 use super::tries::Tries;
 use crate::error::Error;
-use crate::kafka::{Connection, ErrorCode, Request, messages::ApiVersionsRequest};
+use crate::kafka::{Connection, ErrorCode, Request};
 use seedlog_api::ApiError;
 use seedlog_runtime::clock;
 use std::time::Duration;
@@ -74,10 +74,7 @@ impl Coordinator {
             return Ok(connected);
         }
         let picked = self.cluster.resolver.for_produce(deadline).await?;
-        let open = async {
-            let mut connection = Connection::open(&picked.client.options.dialer, &picked.address).await?;
-            connection.call(&ApiVersionsRequest {}).await.map(|_| connection)
-        };
+        let open = Connection::open(&picked.client.options.dialer, &picked.address);
         let error = match clock::timeout(self.try_max, open).await {
             Ok(Ok(connection)) => return Ok((picked.address, connection)),
             Ok(Err(error)) => Error::Status { code: Code::Unavailable, message: error.to_string() },

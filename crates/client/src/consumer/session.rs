@@ -10,7 +10,7 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Assignment, Subscription};
 use seedlog_kafka::messages::{
     ByTopic, GroupProtocol, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeavingMember,
-    MemberAssignment, MetadataRequest, SyncGroupRequest,
+    MemberAssignment, MetadataRequest, MetadataTopic, SyncGroupRequest,
 };
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
@@ -59,6 +59,8 @@ impl Session {
             generation: joined.generation,
             member_id: joined.member_id,
             instance_id: None,
+            protocol_type: Some(consumer::PROTOCOL_TYPE.to_owned()),
+            protocol: Some(joined.protocol),
         };
         let (synced, sent) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
         self.judge(synced.error, "")?;
@@ -115,10 +117,10 @@ impl Session {
     }
 
     async fn counts(&mut self, topics: &BTreeSet<String>) -> Result<Counts, Error> {
-        let topics = Some(topics.iter().cloned().collect());
+        let topics = Some(topics.iter().map(MetadataTopic::named).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
         let (answer, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
-        Ok(answer.topics.into_iter().map(|topic| (topic.name, topic.partitions.len())).collect())
+        Ok(answer.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions.len()))).collect())
     }
 
     /// The group's leader asks for a rebalance if a topic has more partitions than it has assigned.

@@ -9,8 +9,8 @@ use crate::cluster::{Cluster, History};
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
+use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{ProduceRequest, StoredBatch};
-use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_records::{BadBatch, Batch, Builder};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -63,11 +63,10 @@ impl Mirror {
     }
 
     async fn write(&self, to: &Cluster, status: &PartitionStatus, mut rest: Batches) -> Result<(), MirrorError> {
-        use ApiError::*;
         loop {
             let Err(error) = to.write_once(|client| self.append(client, &mut rest)).await else { return Ok(()) };
             // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
-            if matches!(error, Error::Server(BatchTooLarge { .. } | RecordTooLarge { .. } | Malformed { .. }))
+            if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
                 && let Some(batch) = rest.batches.pop_front().filter(|batch| batch.count() > 1)
             {
                 for half in [batch.count() / 2..batch.count(), 0..batch.count() / 2] {

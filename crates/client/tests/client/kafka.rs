@@ -1,13 +1,15 @@
-//! What a real node answers to Kafka requests that no well-behaved client sends, and to hostile bytes. `ci/steps/kafka`
+//! What a real node answers to Kafka requests that no well-behaved client sends, and to hostile bytes. `ci/suites`
 //! runs real clients.
 
 use seedlog_agent::{Agent, Config};
 use seedlog_client::ProducerSequence;
 use seedlog_client::kafka::messages::{
-    ByTopic, EARLIEST, FetchPartition, FetchRequest, FetchedPartition, InitProducerIdRequest, LATEST,
-    ListOffsetsRequest, MetadataRequest, OffsetQuery, ProduceOptions, ProducePartition, ProduceRequest,
+    AlterConfigsRequest, ByResource, ByTopic, Config as TopicConfig, DeleteRecordsRequest, EARLIEST,
+    FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, InitProducerIdRequest,
+    LATEST, ListOffsetsRequest, MAX_TIMESTAMP, MetadataRequest, OffsetQuery, ProduceOptions, ProducePartition,
+    ProduceRequest, Resource, TrimPoint,
 };
-use seedlog_client::kafka::{Connection, ErrorCode};
+use seedlog_client::kafka::{Api, Connection, ErrorCode};
 use seedlog_kafka::request_frame;
 use seedlog_records::{Batch, Builder, Compression};
 use seedlog_runtime::clock;
@@ -28,7 +30,9 @@ async fn with_node(test: impl AsyncFnOnce(Connection, &str)) {
 }
 
 async fn connect(address: &str) -> Connection {
-    Connection::open(&Dialer::default(), address).await.unwrap()
+    let mut connection = Connection::open(&Dialer::default(), address).await.unwrap();
+    connection.limit_version(Api::Fetch, FETCH_BY_ID_FROM_VERSION - 1);
+    connection
 }
 
 fn of_default<P>(partition: P) -> Vec<ByTopic<P>> {
@@ -64,7 +68,8 @@ async fn offset_at(connection: &mut Connection, timestamp: i64) -> (i64, i64) {
 }
 
 fn fetch(offset: i64, max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
-    let topics = of_default(FetchPartition { offset, max_bytes, ..FetchPartition::default() });
+    let partitions = vec![FetchPartition { offset, max_bytes, ..FetchPartition::default() }];
+    let topics = vec![FetchTopic { name: "default".into(), partitions, ..FetchTopic::default() }];
     FetchRequest { topics, max_bytes, max_wait_ms, min_bytes: 1, ..FetchRequest::default() }
 }
 
@@ -90,6 +95,43 @@ async fn each_sequence_of_an_idempotent_producer_gets_the_answer_of_kafka() {
             let answer = produce(&mut connection, &numbered(id, epoch, sequence, count)).await;
             assert_eq!(answer, wanted, "epoch {epoch}, sequence {sequence}");
         }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_retry_of_an_appended_batch_succeeds_after_max_message_bytes_is_lowered() {
+    with_node(async |mut connection, _| {
+        assert_eq!(produce(&mut connection, &numbered(7, 0, 0, 20)).await, Ok(0));
+
+        let resource = Resource { kind: Resource::TOPIC, name: "default".into() };
+        let configs = vec![TopicConfig { name: "max.message.bytes".into(), value: Some("100".into()) }];
+        let resources = vec![ByResource { resource, configs }];
+        connection.call(&AlterConfigsRequest { resources, validate_only: false }).await.unwrap();
+
+        assert_eq!(produce(&mut connection, &numbered(7, 0, 0, 20)).await, Ok(0));
+        assert_eq!(produce(&mut connection, &numbered(7, 0, 20, 20)).await, Err(ErrorCode::MESSAGE_TOO_LARGE));
+        assert_eq!(produce(&mut connection, &numbered(7, 0, 20, 1)).await, Ok(20));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_produce_request_may_have_tagged_fields_everywhere() {
+    with_node(async |mut connection, address| {
+        let tags: &[u8] = &[1, 99, 2, b'a', b'b'];
+        let batch = Batch::from_iter(["x"]);
+        let partition = [&[0, 0, 0, 0, batch.bytes().len() as u8 + 1], &batch.bytes()[..], tags].concat();
+        let topic = [b"\x08default\x03", &partition[..], &partition, tags].concat();
+        let header = [&[0, 0, 0, 9, 0, 0, 0, 1, 0, 0], tags].concat();
+        let options = [0, 0, 1, 0, 0, 0, 0];
+        let request = [&header[..], &options, &[3], &topic, &topic, tags].concat();
+
+        let (mut reader, mut writer) = Dialer::default().connect(address).await.unwrap();
+        writer.write(&[&(request.len() as u32).to_be_bytes()[..], &request].concat()).await.unwrap();
+        writer.flush().await.unwrap();
+        reader.read(1).await.unwrap();
+        assert_eq!(offset_at(&mut connection, LATEST).await, (4, -1));
     })
     .await;
 }
@@ -132,6 +174,13 @@ async fn a_timestamp_finds_the_first_record_that_is_not_older_in_any_segment() {
         }
         assert_eq!(offset_at(&mut connection, EARLIEST).await, (0, -1));
         assert_eq!(offset_at(&mut connection, LATEST).await, (20, -1));
+
+        // Deleted records do not count for the largest timestamp.
+        for (first_offset, newest) in [(0, (11, 70)), (12, (12, 65)), (13, (19, 7)), (20, (-1, -1))] {
+            let topics = of_default(TrimPoint { partition: 0, offset: first_offset });
+            connection.call(&DeleteRecordsRequest { topics, timeout_ms: 0 }).await.unwrap();
+            assert_eq!(offset_at(&mut connection, MAX_TIMESTAMP).await, newest, "from offset {first_offset}");
+        }
     })
     .await;
 }
@@ -173,7 +222,7 @@ async fn the_response_to_a_request_with_many_bad_parts_is_small() {
         let topics = vec![ByTopic { name: "\x1f".repeat(249), partitions }];
         let response = connection.call(&ProduceRequest { topics, ..ProduceRequest::default() }).await.unwrap();
         let parts = &response.topics[0].partitions;
-        assert!(parts.iter().all(|part| part.error == ErrorCode::INVALID_TOPIC_EXCEPTION));
+        assert!(parts.iter().all(|part| part.error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         let bytes: usize = parts.iter().flat_map(|part| &part.error_message).map(String::len).sum();
         assert!((1..100_000).contains(&bytes), "{bytes}");
     })

@@ -1,10 +1,13 @@
 //! The APIs with which a client begins: versions, brokers, topics and coordinators.
 
 use crate::error_code::ErrorCode;
-use crate::wire::messages;
+use crate::wire::{Uuid, messages};
 
 messages! {
-    ApiVersionsRequest {}
+    ApiVersionsRequest {
+        software_name: String [3..],
+        software_version: String [3..],
+    }
 
     ApiVersionsResponse {
         error: ErrorCode,
@@ -29,10 +32,16 @@ messages! {
 
     MetadataRequest {
         /// `None` means all topics. In version 0, an empty list does.
-        topics: Option<Vec<String>>,
+        topics: Option<Vec<MetadataTopic>>,
         allow_auto_topic_creation: bool [4..] = true,
-        include_cluster_operations: bool [8..],
+        include_cluster_operations: bool [8..=10],
         include_topic_operations: bool [8..],
+    }
+
+    /// A topic by its name or, from version 12 on, by its id.
+    MetadataTopic {
+        id: Uuid [10..],
+        name: Option<String>,
     }
 
     MetadataResponse {
@@ -41,8 +50,7 @@ messages! {
         cluster_id: Option<String> [2..],
         controller_id: i32 [1..] = -1,
         topics: Vec<TopicMetadata>,
-        /// The default means that the node does not tell.
-        authorized_operations: i32 [8..] = i32::MIN,
+        authorized_operations: i32 [8..=10] = OPERATIONS_OMITTED,
     }
 
     Broker {
@@ -54,10 +62,12 @@ messages! {
 
     TopicMetadata {
         error: ErrorCode,
-        name: String,
+        /// `None` only for an unknown id.
+        name: Option<String>,
+        id: Uuid [10..],
         is_internal: bool [1..],
         partitions: Vec<PartitionMetadata>,
-        authorized_operations: i32 [8..] = i32::MIN,
+        authorized_operations: i32 [8..] = OPERATIONS_OMITTED,
     }
 
     PartitionMetadata {
@@ -68,6 +78,32 @@ messages! {
         replicas: Vec<i32>,
         in_sync_replicas: Vec<i32>,
         offline_replicas: Vec<i32> [5..],
+    }
+
+    DescribeClusterRequest {
+        include_authorized_operations: bool,
+        /// [`BROKER_ENDPOINTS`] or [`CONTROLLER_ENDPOINTS`].
+        endpoint_type: i8 [1..] = BROKER_ENDPOINTS,
+        include_fenced_brokers: bool [2..],
+    }
+
+    DescribeClusterResponse {
+        throttle_time_ms: i32,
+        error: ErrorCode,
+        error_message: Option<String>,
+        endpoint_type: i8 [1..] = BROKER_ENDPOINTS,
+        cluster_id: String,
+        controller_id: i32 = -1,
+        brokers: Vec<DescribedBroker>,
+        authorized_operations: i32 = OPERATIONS_OMITTED,
+    }
+
+    DescribedBroker {
+        id: i32,
+        host: String,
+        port: i32,
+        rack: Option<String>,
+        is_fenced: bool [2..],
     }
 
     FindCoordinatorRequest {
@@ -83,5 +119,17 @@ messages! {
         node_id: i32 = -1,
         host: String,
         port: i32 = -1,
+    }
+}
+
+/// The value of `authorized_operations` if the client has not asked. Other values have one bit for each ACL operation.
+pub const OPERATIONS_OMITTED: i32 = i32::MIN;
+
+pub const BROKER_ENDPOINTS: i8 = 1;
+pub const CONTROLLER_ENDPOINTS: i8 = 2;
+
+impl MetadataTopic {
+    pub fn named(name: impl Into<String>) -> MetadataTopic {
+        MetadataTopic { name: Some(name.into()), ..MetadataTopic::default() }
     }
 }

@@ -17,7 +17,7 @@ messages! {
 
     DescribeConfigsRequest {
         resources: Vec<ConfigQuery>,
-        include_synonyms: bool,
+        include_synonyms: bool [1..],
         include_documentation: bool [3..],
     }
 
@@ -46,10 +46,11 @@ messages! {
     DescribedConfig {
         config: Config,
         read_only: bool,
+        is_default: bool [..=0],
         /// [`DescribedConfig::OF_TOPIC`] or [`DescribedConfig::DEFAULT`].
-        source: i8,
+        source: i8 [1..],
         is_sensitive: bool,
-        synonyms: Vec<Synonym>,
+        synonyms: Vec<Synonym> [1..],
         value_type: i8 [3..],
         documentation: Option<String> [3..],
     }
@@ -103,4 +104,6 @@ impl DescribedConfig {
 impl ConfigChange {
     pub const SET: i8 = 0;
     pub const DELETE: i8 = 1;
+    pub const APPEND: i8 = 2;
+    pub const SUBTRACT: i8 = 3;
 }

@@ -3,7 +3,7 @@
 use super::by_topic::ByTopic;
 use crate::batches::Batches;
 use crate::error_code::ErrorCode;
-use crate::wire::messages;
+use crate::wire::{Uuid, messages};
 
 messages! {
     FetchRequest {
@@ -15,15 +15,22 @@ messages! {
         /// 0 means no session.
         session_id: i32 [7..],
         session_epoch: i32 [7..] = -1,
-        topics: Vec<ByTopic<FetchPartition>>,
-        forgotten_topics: Vec<ByTopic<i32>> [7..],
+        topics: Vec<FetchTopic<FetchPartition>>,
+        forgotten_topics: Vec<FetchTopic<i32>> [7..],
         rack_id: String [11..],
+    }
+
+    FetchTopic<P> {
+        name: String [..FETCH_BY_ID_FROM_VERSION],
+        id: Uuid [FETCH_BY_ID_FROM_VERSION..],
+        partitions: Vec<P>,
     }
 
     FetchPartition {
         partition: i32,
         current_leader_epoch: i32 [9..] = -1,
         offset: i64,
+        last_fetched_epoch: i32 [12..] = -1,
         log_start_offset: i64 [5..] = -1,
         max_bytes: i32 = 1 << 20,
     }
@@ -32,7 +39,7 @@ messages! {
         throttle_time_ms: i32,
         error: ErrorCode [7..],
         session_id: i32 [7..],
-        topics: Vec<ByTopic<FetchedPartition>>,
+        topics: Vec<FetchTopic<FetchedPartition>>,
     }
 
     FetchedPartition {
@@ -62,8 +69,9 @@ messages! {
     OffsetQuery {
         partition: i32,
         current_leader_epoch: i32 [4..] = -1,
-        /// Or [`LATEST`], or [`EARLIEST`].
+        /// Or [`LATEST`], [`EARLIEST`] or [`MAX_TIMESTAMP`].
         timestamp: i64,
+        max_offsets: i32 [..=0] = 1,
     }
 
     ListOffsetsResponse {
@@ -74,8 +82,9 @@ messages! {
     ListedOffset {
         partition: i32,
         error: ErrorCode,
-        timestamp: i64 = -1,
-        offset: i64 = -1,
+        offsets: Vec<i64> [..=0],
+        timestamp: i64 [1..] = -1,
+        offset: i64 [1..] = -1,
         leader_epoch: i32 [4..] = -1,
     }
 }
@@ -84,3 +93,11 @@ messages! {
 pub const LATEST: i64 = -1;
 /// Stands for the offset of the first record.
 pub const EARLIEST: i64 = -2;
+/// Stands for the first record with the largest timestamp, from version 7 on.
+pub const MAX_TIMESTAMP: i64 = -3;
+
+/// The isolation level that hides open and aborted transactions.
+pub const READ_COMMITTED: i8 = 1;
+
+/// From this version on, a fetch has the ids of its topics in place of their names.
+pub const FETCH_BY_ID_FROM_VERSION: i16 = 13;

@@ -1,11 +1,16 @@
-//! The APIs that list, describe and delete consumer groups.
+//! The APIs that list, describe and delete consumer groups, and delete their offsets.
 
+use super::{ByTopic, CommitResult, OPERATIONS_OMITTED};
 use crate::error_code::ErrorCode;
 use crate::wire::messages;
 use bytes::Bytes;
 
 messages! {
-    ListGroupsRequest {}
+    /// An empty filter matches all groups.
+    ListGroupsRequest {
+        states: Vec<String> [4..],
+        group_types: Vec<String> [5..],
+    }
 
     ListGroupsResponse {
         throttle_time_ms: i32 [1..],
@@ -16,6 +21,8 @@ messages! {
     ListedGroup {
         name: String,
         protocol_type: String,
+        state: String [4..],
+        group_type: String [5..],
     }
 
     DescribeGroupsRequest {
@@ -30,14 +37,14 @@ messages! {
 
     DescribedGroup {
         error: ErrorCode,
+        error_message: Option<String> [6..],
         name: String,
         /// `Dead` if there is no such group.
         state: String,
         protocol_type: String,
         protocol: String,
         members: Vec<DescribedMember>,
-        /// The default means that the node does not tell.
-        authorized_operations: i32 [3..] = i32::MIN,
+        authorized_operations: i32 [3..] = OPERATIONS_OMITTED,
     }
 
     DescribedMember {
@@ -61,5 +68,16 @@ messages! {
     DeletedGroup {
         name: String,
         error: ErrorCode,
+    }
+
+    OffsetDeleteRequest {
+        group: String,
+        topics: Vec<ByTopic<i32>>,
+    }
+
+    OffsetDeleteResponse {
+        error: ErrorCode,
+        throttle_time_ms: i32,
+        topics: Vec<ByTopic<CommitResult>>,
     }
 }

@@ -25,6 +25,7 @@ messages! {
         throttle_time_ms: i32 [2..],
         error: ErrorCode,
         generation: i32 = -1,
+        protocol_type: Option<String> [7..],
         /// After an error, seedlog puts the reason here. Kafka's own clients ignore it.
         protocol: String,
         leader_id: String,
@@ -43,6 +44,8 @@ messages! {
         generation: i32,
         member_id: String,
         instance_id: Option<String> [3..],
+        protocol_type: Option<String> [5..],
+        protocol: Option<String> [5..],
         assignments: Vec<MemberAssignment>,
     }
 
@@ -54,6 +57,8 @@ messages! {
     SyncGroupResponse {
         throttle_time_ms: i32 [1..],
         error: ErrorCode,
+        protocol_type: Option<String> [5..],
+        protocol: Option<String> [5..],
         assignment: Bytes,
     }
 
@@ -123,6 +128,8 @@ messages! {
         group: String,
         /// `None` means all topics.
         topics: Option<Vec<ByTopic<i32>>>,
+        /// Whether to wait for the offsets of open transactions.
+        require_stable: bool [7..],
     }
 
     OffsetFetchResponse {

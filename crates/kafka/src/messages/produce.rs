@@ -9,6 +9,9 @@ messages! {
     InitProducerIdRequest {
         transactional_id: Option<String>,
         transaction_timeout_ms: i32,
+        /// The identity that the producer has had so far, if any.
+        producer_id: i64 [3..] = -1,
+        producer_epoch: i16 [3..] = -1,
     }
 
     InitProducerIdResponse {

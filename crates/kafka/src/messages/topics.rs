@@ -3,13 +3,13 @@
 use super::by_topic::ByTopic;
 use super::configs::Config;
 use crate::error_code::ErrorCode;
-use crate::wire::messages;
+use crate::wire::{Uuid, messages};
 
 messages! {
     CreateTopicsRequest {
         topics: Vec<NewTopic>,
         timeout_ms: i32,
-        validate_only: bool,
+        validate_only: bool [1..],
     }
 
     NewTopic {
@@ -26,6 +26,29 @@ messages! {
     }
 
     CreateTopicsResponse {
+        throttle_time_ms: i32 [2..],
+        topics: Vec<CreatedTopic>,
+    }
+
+    CreatedTopic {
+        name: String,
+        id: Uuid [7..],
+        error: ErrorCode,
+        error_message: Option<String> [1..],
+        partitions: i32 [5..] = -1,
+        replication_factor: i16 [5..] = -1,
+        configs: Option<Vec<CreatedConfig>> [5..] = Some(Vec::new()),
+    }
+
+    /// See [`DescribedConfig`](super::DescribedConfig).
+    CreatedConfig {
+        config: Config,
+        read_only: bool,
+        source: i8,
+        is_sensitive: bool,
+    }
+
+    CreatePartitionsResponse {
         throttle_time_ms: i32,
         topics: Vec<TopicResult>,
     }
@@ -46,22 +69,34 @@ messages! {
         name: String,
         /// The old and the new partitions together.
         count: i32,
-        assignments: Option<Vec<Vec<i32>>>,
+        assignments: Option<Vec<Replicas>>,
+    }
+
+    Replicas {
+        broker_ids: Vec<i32>,
     }
 
     DeleteTopicsRequest {
-        topics: Vec<String>,
+        topics: Vec<TopicToDelete> [6..],
+        names: Vec<String> [..=5],
         timeout_ms: i32,
     }
 
+    /// A request has either the name or the id.
+    TopicToDelete {
+        name: Option<String>,
+        id: Uuid [6..],
+    }
+
     DeleteTopicsResponse {
-        throttle_time_ms: i32,
+        throttle_time_ms: i32 [1..],
         topics: Vec<DeletedTopic>,
     }
 
     DeletedTopic {
-        name: String,
+        topic: TopicToDelete,
         error: ErrorCode,
+        error_message: Option<String> [5..],
     }
 
     DeleteRecordsRequest {
@@ -108,6 +143,24 @@ messages! {
         offset_lag: i64,
         is_future: bool,
     }
-}
 
-pub type CreatePartitionsResponse = CreateTopicsResponse;
+    ListPartitionReassignmentsRequest {
+        timeout_ms: i32,
+        /// `None` means all partitions.
+        topics: Option<Vec<ByTopic<i32>>>,
+    }
+
+    ListPartitionReassignmentsResponse {
+        throttle_time_ms: i32,
+        error: ErrorCode,
+        error_message: Option<String>,
+        topics: Vec<ByTopic<Reassignment>>,
+    }
+
+    Reassignment {
+        partition: i32,
+        replicas: Vec<i32>,
+        adding_replicas: Vec<i32>,
+        removing_replicas: Vec<i32>,
+    }
+}

@@ -43,6 +43,8 @@ pub struct AppendHeader {
     pub producer: Option<ProducerSequence>,
     /// The number of records.
     pub count: u32,
+    /// The length of the batch with its header.
+    pub batch_bytes: usize,
     /// The largest timestamp of the records, in milliseconds since 1970. 0 if it is negative.
     pub timestamp_ms_max: u64,
 }
@@ -87,7 +89,14 @@ impl Append {
         let (partition, conditions, batch) = split(payload).ok_or(bad(payload))?;
         let count = Batch::count_of(batch).map_err(|_| bad(payload))?;
         let timestamp_ms_max = Batch::timestamp_ms_max_of(batch).try_into().unwrap_or(0);
-        Ok(AppendHeader { partition, conditions, producer: Batch::producer_of(batch), count, timestamp_ms_max })
+        Ok(AppendHeader {
+            partition,
+            conditions,
+            producer: Batch::producer_of(batch),
+            count,
+            batch_bytes: batch.len(),
+            timestamp_ms_max,
+        })
     }
 }
 
@@ -130,9 +139,11 @@ mod tests {
             let producer = fencing_token.map(|id| ProducerSequence { id, epoch: 2, sequence: 3 });
             let append =
                 Append { partition: 9, conditions, batch: Batch::from_iter(["a", ""]).with_producer(producer) };
+            let batch_bytes = append.batch.bytes().len();
             let bytes = append.encode();
             assert_eq!(Append::decode(&bytes), Ok(append));
-            let header = AppendHeader { partition: 9, conditions, producer, count: 2, timestamp_ms_max: 0 };
+            let header =
+                AppendHeader { partition: 9, conditions, producer, count: 2, batch_bytes, timestamp_ms_max: 0 };
             assert_eq!(Append::inspect(&bytes), Ok(header));
             assert!((0..bytes.len()).all(|end| Append::decode(&bytes.slice(..end)).is_err()));
         }

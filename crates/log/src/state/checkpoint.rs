@@ -101,16 +101,16 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 7;
+const VERSION: u8 = 8;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Append, Relocation, TopicChange};
+    use crate::{Append, ConfigKey, Relocation, TopicChange};
     use seedlog_records::{Batch, ProducerSequence};
 
     fn entries() -> impl Iterator<Item = Entry> {
-        let settings = TopicChange { partitions: Some(2), bytes_max: Some(7), ..TopicChange::default() };
+        let settings = TopicChange { partitions: Some(2), ..TopicChange::default() }.with(ConfigKey::RetentionBytes, 7);
         let batch = Batch::from_iter(["a", "b"]).with_producer(Some(ProducerSequence { id: 9, epoch: 1, sequence: 0 }));
         let payloads = [
             (Kind::Membership, Bytes::from("abc")),

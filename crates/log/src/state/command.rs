@@ -113,6 +113,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ConfigKey;
     use crate::state::entry::RELOCATE;
 
     /// The bytes are part of the data format.
@@ -120,11 +121,11 @@ mod tests {
     fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
         let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
         for (command, bytes) in [
+            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 2, 0, 3, 2, 1][..]),
             (
-                Command::CreateTopic { name: "a".into(), settings: change },
-                &[0, 1, b'a', 1, 3, 0, 0, 0, 1, 1, 0, 0, 0][..],
+                Command::SetTopic { topic: 9, change: TopicChange::default().with(ConfigKey::RetentionMs, 7) },
+                &[1, 9, 1, 4, 1, 0, 1, b'7'],
             ),
-            (Command::SetTopic { topic: 9, change: TopicChange::default() }, &[1, 9, 0, 0, 0, 0, 0, 0, 0, 0]),
             (Command::DeleteTopic { topic: 9 }, &[2, 9]),
             (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
             (

@@ -33,7 +33,7 @@ pub struct Groups {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Group {
-    pub generation: Arc<Generation>,
+    members: Members,
     pub offsets: BTreeMap<PartitionId, Committed>,
     /// The append times of the last generations that followed one with members, in milliseconds since 1970.
     pub rebalances_ms: Vec<u64>,
@@ -47,10 +47,22 @@ pub struct Group {
     changed_ms: u64,
 }
 
+/// The members of a group by its rebalance protocol. The enum leaves room in the data format for that of KIP-848.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+enum Members {
+    Classic(Arc<Generation>),
+}
+
+impl Default for Members {
+    fn default() -> Members {
+        Members::Classic(Arc::default())
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Committed {
-    /// The offset of the next record to read.
-    pub offset: u64,
+    /// The offset of the next record to read. Kafka's clients may commit a negative number, and expect it back.
+    pub offset: i64,
     pub metadata: Box<str>,
     /// Whether a mirror committed the offset.
     pub is_copied: bool,
@@ -92,6 +104,9 @@ pub enum Committer {
     NonMember,
     /// As `NonMember`. The topic must be a mirrored one, and offsets that a reader has committed here stay.
     Mirror,
+    /// An administrator who has checked that no member of this generation reads the partitions. The generation must
+    /// still be current.
+    Admin { generation: u32 },
 }
 
 /// When a change is applied.
@@ -158,7 +173,7 @@ impl Groups {
     /// All checks come before the first effect.
     pub(crate) fn change(&mut self, name: &str, change: GroupChange, topics: &Topics, now: Now) -> Result<(), Refusal> {
         change.check()?;
-        let current = self.get(name).map(|group| group.generation.clone()).unwrap_or_default();
+        let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
         let stale = |given| Err(BadGroup::Generation { given, current: current.number }.into());
         let next = match change {
             GroupChange::BeginGeneration(next) if next.number == current.number.wrapping_add(1) => next,
@@ -173,7 +188,8 @@ impl Groups {
             }
             GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
                 let group = self.by_name.get_mut(name).ok_or(BadGroup::Unknown)?;
-                let members = &mut Arc::make_mut(&mut group.generation).members;
+                let Members::Classic(stored) = &mut group.members;
+                let members = &mut Arc::make_mut(stored).members;
                 members.iter_mut().for_each(|member| member.is_gone |= ids.contains(&member.id));
                 return Ok(());
             }
@@ -205,7 +221,7 @@ impl Groups {
         if (next.number, next.is_assigned) != (current.number, current.is_assigned) {
             group.topics_end = topics.next_id();
         }
-        group.generation = next.into();
+        group.members = Members::Classic(next.into());
         let freed = group.release(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())
@@ -231,7 +247,8 @@ impl Groups {
         let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
         let growth = added.saturating_sub(offsets.keys().filter_map(old).map(Committed::bytes).sum());
         if growth > 0 {
-            let (bytes, topics_end) = group.map_or((0, topics.next_id()), |it| (it.generation.bytes(), it.topics_end));
+            let (bytes, topics_end) =
+                group.map_or((0, topics.next_id()), |it| (it.generation().bytes(), it.topics_end));
             self.reserve(name, bytes + growth, now)?.topics_end = topics_end;
         }
         let Some(group) = self.by_name.get_mut(name) else { return Ok(()) };
@@ -272,24 +289,33 @@ impl Groups {
 }
 
 impl Group {
+    pub fn generation(&self) -> &Arc<Generation> {
+        let Members::Classic(generation) = &self.members;
+        generation
+    }
+
     /// A group without members gives up most of the space that it does not need. Returns these bytes.
     fn release(&mut self, name: &str) -> usize {
-        if !self.generation.members.is_empty() {
+        if !self.generation().members.is_empty() {
             return 0;
         }
         let offsets: usize = self.offsets.values().map(Committed::bytes).sum();
-        let kept = GROUP_BYTES + name.len() + offsets + self.generation.bytes() + BYTES_KEPT_MAX;
+        let kept = GROUP_BYTES + name.len() + offsets + self.generation().bytes() + BYTES_KEPT_MAX;
         let freed = self.reserved_bytes.saturating_sub(kept);
         self.reserved_bytes -= freed;
         freed
     }
 
     fn has_expired(&self, counted_ms: u64, idle_ms: u64) -> bool {
-        self.generation.members.is_empty() && counted_ms.saturating_sub(self.changed_ms) >= idle_ms
+        self.generation().members.is_empty() && counted_ms.saturating_sub(self.changed_ms) >= idle_ms
     }
 }
 
 fn check_committer(current: &Generation, committer: &Committer) -> Result<(), BadGroup> {
+    if let Committer::Admin { generation } = *committer {
+        let stale = BadGroup::Generation { given: generation, current: current.number };
+        return if generation == current.number { Ok(()) } else { Err(stale) };
+    }
     let Committer::Member { generation, id, instance_id } = committer else {
         let members = current.members.len();
         return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };

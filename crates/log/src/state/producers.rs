@@ -74,7 +74,7 @@ impl Producers {
     }
 
     /// The first offset of the batch if the partition has it already, and `None` if the batch is the next one.
-    pub(crate) fn check(
+    pub fn check(
         &self,
         producer: ProducerSequence,
         partition: PartitionId,

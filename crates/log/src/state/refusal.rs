@@ -31,6 +31,8 @@ pub enum Refusal {
     Topic(#[from] BadTopic),
     #[error(transparent)]
     Group(#[from] BadGroup),
+    #[error("the batch has {bytes} bytes, the topic's max.message.bytes is {max}")]
+    BatchTooLarge { bytes: usize, max: usize },
 }
 
 /// Why a consumer group cannot be changed.
@@ -81,4 +83,10 @@ pub enum BadTopic {
     MirrorSource { bytes: usize, max: usize },
     #[error("the offset is {offset}, the limit is {max}")]
     Offset { offset: u64, max: u64 },
+    #[error("the values of the topic's settings have {bytes} bytes together, the limit is {max}")]
+    ConfigBytes { bytes: usize, max: usize },
+    #[error("min.compaction.lag.ms ({min_ms}) is larger than max.compaction.lag.ms ({max_ms})")]
+    CompactionLag { min_ms: u64, max_ms: u64 },
+    #[error("the name is reserved for one of Kafka's internal topics")]
+    Reserved,
 }

@@ -138,6 +138,7 @@ impl State {
         }
         settings.check_writer(conditions.mirror)?;
         settings.fence.check(conditions.fencing_token)?;
+        settings.check_batch(append.batch_bytes)?;
         repeated?;
         let next = partition.next_offset;
         match conditions.expected_offset {

@@ -11,10 +11,16 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most topics beside `default`. With this limit and the next, the topics take at most 1.4 MB of a checkpoint.
+/// The most topics beside `default`. With this limit and the next, the topics take at most 2.3 MB of a checkpoint.
 pub const TOPICS_MAX: usize = 1000;
 /// The most partitions of all topics beside `default`.
 pub const PARTITIONS_MAX: usize = 10_000;
+
+/// Whether this is the name of one of Kafka's internal topics. seedlog has none of them, and a tool that found an empty
+/// topic in their place would report that there are no groups.
+pub fn is_reserved(name: &str) -> bool {
+    ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"].contains(&name)
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topics {
@@ -151,6 +157,9 @@ impl Topics {
 
     pub(crate) fn create(&mut self, name: &str, change: TopicChange) -> Result<TopicInfo, Refusal> {
         check_topic_name(name).map_err(|_| BadTopic::Name)?;
+        if is_reserved(name) {
+            return Err(BadTopic::Reserved.into());
+        }
         if self.find(name).is_some() {
             return Err(Refusal::TopicExists);
         }

@@ -5,7 +5,7 @@ use super::caller::Caller;
 use super::gathering::Gathering;
 use super::socket::{Socket, peek, server_name, tcp};
 use super::{Kafka, stream};
-use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept, warn};
+use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Warnings, accept};
 use crate::clock;
 use crate::memory::socket::limit_unread_bytes;
 use crate::tls::{Handshakes, ServerTls};
@@ -103,7 +103,9 @@ impl Accepted {
             served = connection.account().while_open(kafka(caller, reader, writer)) => served,
         };
         if let Some(error) = served.and_then(Result::err).filter(|error| error.kind() == io::ErrorKind::InvalidData) {
-            warn("kafka", &format!("closed the Kafka connection of {from}: {error}"));
+            // Each fault has its own line, so that one persistent client does not hide the others.
+            static WARNINGS: Warnings = Warnings::new(10);
+            WARNINGS.warn(&error.to_string(), &format!("closed the Kafka connection of {from}: {error}"));
         }
     }
 }

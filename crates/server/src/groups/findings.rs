@@ -28,7 +28,7 @@ pub fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
 
 fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
     let recent = group.rebalances_ms.iter().filter(|ms| now_ms.saturating_sub(**ms) < REBALANCES_MINUTES * 60_000);
-    (recent.count() >= REBALANCES_KEPT && !group.generation.members.is_empty()).then(|| {
+    (recent.count() >= REBALANCES_KEPT && !group.generation().members.is_empty()).then(|| {
         let what = format!(
             "the group {name:?} has had at least {REBALANCES_KEPT} rebalances in the last {REBALANCES_MINUTES} minutes"
         );
@@ -39,7 +39,10 @@ fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
 }
 
 fn trimmed(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
-    let missed = |id| Some(topics.partition(id)?.first_offset.saturating_sub(group.offsets.get(&id)?.offset));
+    let missed = |id| {
+        let offset = u64::try_from(group.offsets.get(&id)?.offset).ok()?;
+        Some(topics.partition(id)?.first_offset.saturating_sub(offset))
+    };
     let partitions = group.offsets.keys().copied().filter(|id| missed(*id) > Some(0));
     let records = partitions.clone().filter_map(missed).fold(0, u64::saturating_add);
     let behind = by_topic(topics, partitions, |_| true, |state| committed(Some(group), state));
@@ -62,7 +65,7 @@ fn unread(
 ) -> Option<Finding> {
     // A running member may commit nothing for a quiet partition, and a reader without membership may want only some
     // partitions. So only added partitions count for them.
-    let has_stopped = group.generation.number > 0 && group.generation.members.is_empty();
+    let has_stopped = group.generation().number > 0 && group.generation().members.is_empty();
     let from = if has_stopped { 0 } else { group.topics_end };
     let read: BTreeSet<_> = group.offsets.keys().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
     let trimmed = read.into_iter().flat_map(|topic| with_trims.range((topic, from)..=(topic, PartitionId::MAX)));
@@ -80,7 +83,7 @@ fn unread(
 /// Kafka's clients may commit any offset.
 fn ahead(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
     let mut offsets = group.offsets.iter().filter_map(|(id, it)| Some((topics.partition(*id)?, it.offset)));
-    let (partition, offset) = offsets.find(|(partition, offset)| *offset > partition.next_offset)?;
+    let (partition, offset) = offsets.find(|(partition, offset)| *offset > partition.next_offset.cast_signed())?;
     let (topic, end) = (&topics.get(partition.topic)?.name, partition.next_offset);
     let what =
         format!("the group {name:?} has committed offset {offset} for a partition of {topic:?} that ends at {end}");

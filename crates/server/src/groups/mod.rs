@@ -78,7 +78,8 @@ impl Service {
             };
             for given in partitions {
                 let id = check(&opened, &topic, &given)?;
-                let committed = Committed { offset: given.offset, metadata: given.metadata.into(), is_copied: false };
+                let committed =
+                    Committed { offset: given.offset.cast_signed(), metadata: given.metadata.into(), is_copied: false };
                 if offsets.insert(id, Some(committed)).is_some() {
                     let what = format!("partition {} of {:?} has two offsets", given.partition, opened.name());
                     return Err(malformed(what));

@@ -2,7 +2,8 @@
 
 use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
 use seedlog_kafka::consumer::{self, Assignment};
-use seedlog_log::{self as log, Generation, PartitionId, PartitionState, Topics};
+use seedlog_kafka::messages::EARLIEST;
+use seedlog_log::{self as log, Committed, Generation, PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Without `has_unused`, the result leaves out the partitions that have neither a committed offset nor a member.
@@ -13,7 +14,7 @@ pub fn group(
     has_unused: bool,
     may_see: impl Fn(&str) -> bool,
 ) -> Group {
-    let generation = &*group.generation;
+    let generation = group.generation();
     let owners = owners(generation, topics);
     let mut partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
     if has_unused {
@@ -37,7 +38,7 @@ pub fn group(
         strategy: generation.protocol.clone(),
         members: members.collect(),
         topics: by_topic(topics, partitions, may_see, partition),
-        offsets: group.offsets.len() as u32,
+        offsets: group.offsets.values().filter(|it| it.offset >= 0 || it.offset == EARLIEST).count() as u32,
     }
 }
 
@@ -75,16 +76,22 @@ pub fn by_topic(
 pub fn committed(group: Option<&log::Group>, state: &PartitionState) -> GroupPartition {
     let committed = group.and_then(|group| group.offsets.get(&state.id));
     GroupPartition {
-        offset: committed.map(|it| it.offset),
+        offset: committed.and_then(|it| position(it, state)),
         metadata: committed.map(|it| it.metadata.to_string()).unwrap_or_default(),
         is_copied: committed.is_some_and(|it| it.is_copied),
         first_offset: state.first_offset,
         next_offset: state.next_offset,
-        lag: committed.map(|it| lag(it.offset, state)),
+        lag: committed.and_then(|it| lag(it, state)),
         ..GroupPartition::default()
     }
 }
 
-pub fn lag(offset: u64, state: &PartitionState) -> u64 {
-    state.next_offset.saturating_sub(offset.max(state.first_offset))
+/// Where the group continues. KafkaJS resets a group by committing [`EARLIEST`]. Other negative values mean no offset.
+fn position(committed: &Committed, state: &PartitionState) -> Option<u64> {
+    if committed.offset == EARLIEST { Some(state.first_offset) } else { committed.offset.try_into().ok() }
+}
+
+pub fn lag(committed: &Committed, state: &PartitionState) -> Option<u64> {
+    let position = position(committed, state)?.max(state.first_offset);
+    Some(state.next_offset.saturating_sub(position))
 }

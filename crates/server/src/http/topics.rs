@@ -8,11 +8,12 @@ use super::{answer, producers};
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{
-    CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, ListTopicsRequest, ListTopicsResponse,
-    Retention, SetTopicRequest, Topic, TopicChange, TrimRequest,
+    ConfigChange, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, ListTopicsRequest,
+    ListTopicsResponse, Retention, SetTopicRequest, Topic, TopicChange, TopicConfig, TrimRequest,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::collections::BTreeMap;
 
 const SETTINGS: &str = r#"{"partitions":<number>,"bytes_max":<number>,"age_ms_max":<number>, ..}"#;
 const TRIM: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
@@ -28,6 +29,8 @@ struct SettingsIn {
     token_required: Optional<bool>,
     mirror_of: Optional<String>,
     cleanup_policy: Optional<String>,
+    /// Null returns a setting to its default.
+    configs: BTreeMap<String, Option<String>>,
 }
 
 #[derive(Deserialize)]
@@ -75,8 +78,17 @@ struct Description {
     topic: TopicOut,
     record_bytes_max: u64,
     batch_bytes_max: u64,
+    configs: Vec<ConfigOut>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     producer: Vec<PositionOut>,
+}
+
+#[derive(Serialize)]
+struct ConfigOut {
+    name: String,
+    value: String,
+    has_effect: bool,
+    note: String,
 }
 
 #[derive(Serialize)]
@@ -104,10 +116,12 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
     let found =
         service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, for_produce: false }).await?;
     let positions = found.producer.iter().map(|it| PositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
+    let config = |TopicConfig { name, value, has_effect, note }| ConfigOut { name, value, has_effect, note };
     Ok(answer::json(&Description {
         topic: shown(found.topic.unwrap_or_default()),
         record_bytes_max: found.record_bytes_max,
         batch_bytes_max: found.batch_bytes_max,
+        configs: found.configs.into_iter().map(config).collect(),
         producer: positions.collect(),
     }))
 }
@@ -139,6 +153,7 @@ fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
         token_required: given.token_required.0,
         mirror_of: given.mirror_of.0,
         cleanup_policy: given.cleanup_policy.0,
+        configs: given.configs.into_iter().map(|(name, value)| ConfigChange { name, value }).collect(),
     })
 }
 

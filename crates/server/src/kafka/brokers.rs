@@ -14,6 +14,7 @@ pub struct Brokers {
     pub listed: Vec<Broker>,
     /// One of the listed nodes.
     pub leader_id: i32,
+    /// The leader comes first, because monitors take the first replica for the preferred leader.
     pub replicas: Vec<i32>,
 }
 
@@ -37,10 +38,13 @@ impl Brokers {
             [leader, status.node_id].contains(&member.node_id)
                 || (has_rights && !gossip.iter().any(|it| it.id == shown_id(member.node_id) && is_gone(it)))
         };
+        let mut replicas: Vec<i32> =
+            status.members.iter().filter(|it| it.voter).map(|it| broker_id(it.node_id)).collect();
+        replicas.sort_by_key(|id| *id != broker_id(leader));
         Brokers {
             listed: status.members.iter().filter(is_listed).filter_map(of).collect(),
             leader_id: broker_id(leader),
-            replicas: status.members.iter().filter(|it| it.voter).map(|it| broker_id(it.node_id)).collect(),
+            replicas,
         }
     }
 }

@@ -8,12 +8,12 @@ use seedlog_auth::Action;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-    OffsetFetchResponse,
+    OffsetFetchResponse, OffsetToCommit,
 };
-use seedlog_log::{Committed, Committer};
+use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX};
 use std::collections::BTreeMap;
 
-/// The log takes the offsets of all permitted partitions together, or none.
+/// The log takes the offsets of all valid partitions together, or none.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
     let group = handler.open_group(&[Action::Consume], &name).await;
@@ -26,9 +26,7 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
                 Ok(_) => handler.partition(Some(Action::Consume), &name, given.partition).await,
                 Err(refused) => Err(refused.clone()),
             };
-            let metadata = given.metadata.unwrap_or_default().into();
-            let committed = given.offset.try_into().ok().map(|offset| Committed { offset, metadata, is_copied: false });
-            let inserted = target.map(|target| offsets.insert(target.partition.id(), committed));
+            let inserted = target.and_then(|target| Ok(offsets.insert(target.partition.id(), Some(to_store(&given)?))));
             let error = inserted.map_or_else(|error| handler.code(error.of_coordinator()), |_| ErrorCode::NONE);
             partitions.push(CommitResult { partition: given.partition, error });
         }
@@ -42,9 +40,12 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
     {
-        let error = KafkaError::of_group(&handler.service, error, &name)
+        let mut error = KafkaError::of_group(&handler.service, error, &name)
             .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
             .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        if handler.service.monitor().groups().0.get(&name).is_none() {
+            error = error.replacing(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+        }
         if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
             // The response has no message.
             tracing::warn!("refused a commit: {}", error.cause);
@@ -54,6 +55,15 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         proposed.filter(|result| result.error == ErrorCode::NONE).for_each(|result| result.error = error);
     }
     response
+}
+
+fn to_store(given: &OffsetToCommit) -> Result<Committed, KafkaError> {
+    let metadata = given.metadata.as_deref().unwrap_or_default();
+    if metadata.len() > METADATA_BYTES_MAX {
+        let refusal = BadGroup::Metadata { bytes: metadata.len(), max: METADATA_BYTES_MAX };
+        return Err(KafkaError::new(ErrorCode::OFFSET_METADATA_TOO_LARGE, refusal));
+    }
+    Ok(Committed { offset: given.offset, metadata: metadata.into(), is_copied: false })
 }
 
 /// The leader confirms each request, so that a new owner of a partition sees the last commit of the old one.
@@ -106,7 +116,7 @@ async fn offset(handler: &Handler, group: &str, topic: &str, number: i32) -> Com
     };
     let (groups, _) = handler.service.monitor().groups();
     groups.get(group).and_then(|group| group.offsets.get(&id)).map_or_else(CommittedOffset::default, |committed| {
-        let (offset, metadata) = (committed.offset.cast_signed(), Some(committed.metadata.to_string()));
+        let (offset, metadata) = (committed.offset, Some(committed.metadata.to_string()));
         CommittedOffset { offset, metadata, ..CommittedOffset::default() }
     })
 }

@@ -3,15 +3,18 @@
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
 //! have their responses. Bytes that are no request end the connection, because the protocol has no response for them.
 
-use super::frame::{Frame, invalid};
+use super::frame::Frame;
 use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
-use super::{commits, configs, fetch, groups, members, metadata, offsets, produce, topics};
+use super::versions::{self, Software};
+use super::{
+    alter_configs, commits, create_topics, delete_offsets, describe_configs, fetch, groups, members, metadata, offsets,
+    produce, topics,
+};
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use futures_util::future::join;
-use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, Kafka};
 use seedlog_runtime::{clock, select};
@@ -30,7 +33,8 @@ pub fn server(service: Service) -> Kafka {
 
 async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
     let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
-    let connection = Connection { service, responses, writes: Writes::default(), has_fetched: false };
+    let connection =
+        Connection { service, responses, writes: Writes::default(), has_fetched: false, software: Software::default() };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
     let _ = clock::timeout(LINGER_MAX, async { while reader.read(4 << 10).await.is_ok() {} }).await;
     read.and(sent)
@@ -42,6 +46,7 @@ struct Connection {
     writes: Writes,
     /// Whether the leader has confirmed the state of this node for a fetch on this connection.
     has_fetched: bool,
+    software: Software,
 }
 
 impl Connection {
@@ -65,17 +70,28 @@ impl Connection {
     }
 
     async fn handle(&mut self, mut frame: Frame<'_>) -> io::Result<()> {
-        let Connection { service, responses, writes, has_fetched } = self;
-        let (RequestHeader { api_key, version, correlation_id, client_id }, account) =
-            (frame.header.clone(), &service.caller().account);
-        let api = Api::with_key(api_key).ok_or_else(|| invalid(format!("the API {api_key} is not supported")))?;
-        let versions = api.versions();
+        let Connection { service, responses, writes, has_fetched, software } = self;
+        let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
+        let account = &service.caller().account;
+        let api = match Api::with_key(api_key) {
+            Some(api) if api.versions().contains(&version) => api,
+            // Clients begin with their newest version, and learn the supported ones from a response of version 0.
+            Some(Api::ApiVersions) => {
+                frame.skip(frame.left()).await?;
+                let supported = versions::supported(ErrorCode::UNSUPPORTED_VERSION);
+                responses.push(ready(Response::new(Api::ApiVersions, &supported, 0, correlation_id, account))).await;
+                return Ok(());
+            }
+            _ => return Err(versions::unsupported(&frame.header, software)),
+        };
+        frame.finish_header(api.version(version)).await?;
+
         macro_rules! respond {
             (|$handler:ident, $request:pat_param| $response:expr) => {{
                 responses.drained().await?;
                 let mut handler = Handler::begin(service, api, version);
                 let (($request, _charge), $handler) = (frame.message(service).await?, &mut handler);
-                let response = Response::new(&$response, version, correlation_id, account);
+                let response = Response::new(api, &$response, version, correlation_id, account);
                 handler.end();
                 response
             }};
@@ -84,32 +100,28 @@ impl Connection {
             };
         }
         let response = match api {
-            // Clients begin with their newest version, and learn the supported ones from a response of version 0.
-            Api::ApiVersions if !versions.contains(&version) => {
-                frame.skip(frame.left()).await?;
-                Response::new(&api_versions(ErrorCode::UNSUPPORTED_VERSION), 0, correlation_id, account)
-            }
-            _ if !versions.contains(&version) => {
-                return Err(invalid(format!("the version of {api:?} is {version}, expected {versions:?}")));
-            }
             Api::Produce => return writes.produce(Handler::begin(service, api, version), frame, responses).await,
-            Api::ApiVersions => respond!(|_handler, ApiVersionsRequest {}| api_versions(ErrorCode::NONE)),
+            Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| metadata::sasl_handshake(handler, request)),
             Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
             Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
+            Api::DescribeCluster => {
+                respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
+            }
             Api::InitProducerId => respond!(produce::init_producer_id),
             Api::Fetch => {
                 respond!(|handler, request| fetch::fetch(handler, request, has_fetched, frame.followed()).await)
             }
             Api::ListOffsets => respond!(offsets::list_offsets),
-            Api::CreateTopics => respond!(topics::create),
-            Api::CreatePartitions => respond!(topics::create_partitions),
+            Api::CreateTopics => respond!(create_topics::create),
+            Api::CreatePartitions => respond!(create_topics::create_partitions),
             Api::DeleteTopics => respond!(topics::delete),
             Api::DeleteRecords => respond!(topics::delete_records),
             Api::DescribeLogDirs => respond!(topics::describe_log_dirs),
-            Api::DescribeConfigs => respond!(configs::describe),
-            Api::AlterConfigs => respond!(configs::replace),
-            Api::IncrementalAlterConfigs => respond!(configs::change),
+            Api::ListPartitionReassignments => respond!(topics::list_reassignments),
+            Api::DescribeConfigs => respond!(describe_configs::describe),
+            Api::AlterConfigs => respond!(alter_configs::replace),
+            Api::IncrementalAlterConfigs => respond!(alter_configs::change),
             Api::JoinGroup => {
                 respond!(|handler, request| Box::pin(members::join(handler, request, client_id, frame.closed())).await)
             }
@@ -120,6 +132,7 @@ impl Connection {
             Api::LeaveGroup => respond!(members::leave),
             Api::OffsetCommit => respond!(commits::commit),
             Api::OffsetFetch => respond!(commits::fetch),
+            Api::OffsetDelete => respond!(delete_offsets::delete),
             Api::ListGroups => respond!(groups::list),
             Api::DescribeGroups => respond!(groups::describe),
             Api::DeleteGroups => respond!(groups::delete),
@@ -127,9 +140,4 @@ impl Connection {
         responses.push(ready(response)).await;
         Ok(())
     }
-}
-
-fn api_versions(error: ErrorCode) -> ApiVersionsResponse {
-    let of = |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
-    ApiVersionsResponse { error, apis: Api::ALL.iter().map(of).collect(), throttle_time_ms: 0 }
 }

@@ -7,6 +7,7 @@ use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
 use seedlog_log::Refusal;
 use seedlog_raft::ProduceError;
+use seedlog_records::BadBatch;
 use std::borrow::Cow;
 
 /// Why a request, or one part of it, failed.
@@ -42,6 +43,26 @@ impl KafkaError {
         }
     }
 
+    /// The same error for an API that Kafka's controller serves.
+    pub fn of_controller(self) -> KafkaError {
+        self.replacing(ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_CONTROLLER)
+    }
+
+    /// The same error for a request that is about the cluster, and not about a topic.
+    pub fn of_cluster(self) -> KafkaError {
+        self.replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+    }
+
+    /// The same error for a request that has the id of the topic, and not its name.
+    pub fn of_topic_id(self) -> KafkaError {
+        match self.cause {
+            ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } => {
+                KafkaError { code: ErrorCode::UNKNOWN_TOPIC_ID, ..self }
+            }
+            _ => self,
+        }
+    }
+
     /// The same error for an API that has `new` in place of the code `old`.
     pub fn replacing(self, old: ErrorCode, new: ErrorCode) -> KafkaError {
         KafkaError { code: if self.code == old { new } else { self.code }, ..self }
@@ -61,12 +82,32 @@ impl Failed for KafkaError {
     }
 }
 
+impl From<BadBatch> for KafkaError {
+    fn from(bad: BadBatch) -> KafkaError {
+        const TRANSACTIONAL: u16 = 0x10;
+        let code = match bad {
+            BadBatch::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
+            // The batch may have been damaged on its way, so the client sends it again.
+            BadBatch::Checksum { .. } | BadBatch::Field { field: "magic byte", found: 3.., .. } => {
+                ErrorCode::CORRUPT_MESSAGE
+            }
+            BadBatch::Attributes { found } if found & TRANSACTIONAL != 0 => {
+                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+            }
+            _ => ErrorCode::INVALID_RECORD,
+        };
+        KafkaError { code, cause: bad.into() }
+    }
+}
+
 impl From<ApiError> for KafkaError {
     fn from(cause: ApiError) -> KafkaError {
         use ApiError::*;
         let code = match cause {
             OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
             RecordTooLarge { .. } | BatchTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
+            InvalidTimestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
+            InvalidConfig { .. } => ErrorCode::INVALID_CONFIG,
             UnknownTopic { .. } | TopicDeleted { .. } | UnknownPartition { .. } => {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
             }

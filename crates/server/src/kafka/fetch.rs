@@ -5,12 +5,16 @@
 
 use super::error::KafkaError;
 use super::handler::Handler;
+use super::topic_id::identify;
 use crate::limits::READ_RECORDS_MAX;
+use crate::open::Target;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
-use seedlog_kafka::messages::{ByTopic, FetchPartition, FetchRequest, FetchResponse, FetchedPartition};
+use seedlog_kafka::messages::{
+    FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, READ_COMMITTED,
+};
 use seedlog_kafka::{Batches, ErrorCode};
 use seedlog_log::StoredBatch;
 use seedlog_raft::Partition;
@@ -22,12 +26,12 @@ use std::time::Duration;
 
 /// The memory of a batch beside its bytes.
 const BATCH_BYTES: usize = 128;
-/// The memory of the wait for one partition.
-const WAIT_BYTES: usize = 512;
+/// The memory of the cursor of one partition, and of its wait.
+const WAIT_BYTES: usize = 768;
 
 /// The progress of a request in one partition.
-struct Cursor<'a> {
-    name: &'a str,
+struct Cursor {
+    name: String,
     partition: Partition,
     next: u64,
     /// How many bytes the client still takes from this partition.
@@ -60,7 +64,7 @@ pub async fn fetch(
     let mut cursors = Vec::with_capacity(count);
     for topic in &request.topics {
         for asked in &topic.partitions {
-            cursors.push(Cursor::open(handler, &topic.name, asked, is_confirmed).await);
+            cursors.push(Cursor::open(handler, topic, asked, is_confirmed).await);
         }
     }
     let mut size = Size { bytes: 0, max: bytes(request.max_bytes).min(Budget::current().fetch_bytes()) };
@@ -87,11 +91,21 @@ pub async fn fetch(
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results).map(|(asked, result)| FetchedPartition {
             partition: asked.partition,
-            ..result.unwrap_or_else(|error| FetchedPartition { error: handler.code(error), ..Default::default() })
+            aborted_transactions: (request.isolation_level == READ_COMMITTED).then(Vec::new),
+            ..result.unwrap_or_else(|error| failed(handler, error))
         });
-        ByTopic { name: topic.name.clone(), partitions: partitions.collect() }
+        FetchTopic { name: topic.name.clone(), id: topic.id, partitions: partitions.collect() }
     });
     FetchResponse { topics: topics.collect(), ..FetchResponse::default() }
+}
+
+fn is_by_id(handler: &Handler) -> bool {
+    handler.version >= FETCH_BY_ID_FROM_VERSION
+}
+
+fn failed(handler: &Handler, error: KafkaError) -> FetchedPartition {
+    let error = if is_by_id(handler) { error.of_topic_id() } else { error };
+    FetchedPartition { error: handler.code(error), ..FetchedPartition::default() }
 }
 
 fn bytes(limit: i32) -> usize {
@@ -99,7 +113,7 @@ fn bytes(limit: i32) -> usize {
 }
 
 /// Reads what each partition has. Returns true if the client should not wait: after an error, or at a limit.
-async fn read_all(handler: &mut Handler, cursors: &mut [Result<Cursor<'_>, KafkaError>], size: &mut Size) -> bool {
+async fn read_all(handler: &mut Handler, cursors: &mut [Result<Cursor, KafkaError>], size: &mut Size) -> bool {
     let mut is_complete = false;
     for slot in cursors {
         if let Ok(cursor) = slot {
@@ -113,28 +127,39 @@ async fn read_all(handler: &mut Handler, cursors: &mut [Result<Cursor<'_>, Kafka
     is_complete
 }
 
-impl<'a> Cursor<'a> {
+impl Cursor {
     async fn open(
         handler: &Handler,
-        name: &'a str,
+        topic: &FetchTopic<FetchPartition>,
         asked: &FetchPartition,
         is_confirmed: &mut bool,
-    ) -> Result<Cursor<'a>, KafkaError> {
+    ) -> Result<Cursor, KafkaError> {
         if *is_confirmed {
-            match Cursor::local(handler, name, asked).await {
+            match Cursor::local(handler, topic, asked).await {
                 Err(error) if error.code == ErrorCode::OFFSET_OUT_OF_RANGE => {}
                 opened => return opened,
             }
         }
         handler.confirm().await?;
         *is_confirmed = true;
-        Cursor::local(handler, name, asked).await
+        Cursor::local(handler, topic, asked).await
     }
 
-    async fn local(handler: &Handler, name: &'a str, asked: &FetchPartition) -> Result<Cursor<'a>, KafkaError> {
-        let partition = handler.partition(Some(Action::Consume), name, asked.partition).await?.partition;
+    async fn local(
+        handler: &Handler,
+        topic: &FetchTopic<FetchPartition>,
+        asked: &FetchPartition,
+    ) -> Result<Cursor, KafkaError> {
+        let identified = if is_by_id(handler) { Some(identify(handler, topic.id).await?) } else { None };
+        let name = identified.as_ref().map_or(&*topic.name, |identified| &identified.name);
+        let Target { partition, topic_id, .. } =
+            handler.partition(Some(Action::Consume), name, asked.partition).await?;
+        if identified.as_ref().is_some_and(|identified| identified.id != topic_id) {
+            return Err(ApiError::TopicDeleted { name: name.to_owned() }.into());
+        }
+
         let (next, room) = (asked.offset.cast_unsigned(), bytes(asked.max_bytes));
-        let cursor = Cursor { name, partition, next, room, batches: Batches::default() };
+        let cursor = Cursor { name: name.to_owned(), partition, next, room, batches: Batches::default() };
         match cursor.range(handler)? {
             (first, end) if (first..=end).contains(&next) => Ok(cursor),
             (first, end) => Err(ApiError::OffsetOutOfRange { asked: next, first, next: end }.into()),
@@ -142,7 +167,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn range(&self, handler: &Handler) -> Result<(u64, u64), ApiError> {
-        self.partition.local_range().map_err(|error| handler.service.read_error(error, self.name))
+        self.partition.local_range().map_err(|error| handler.service.read_error(error, &self.name))
     }
 
     /// Adds the next batches. Returns whether a limit has left records unread. The first batch of a response is
@@ -153,11 +178,11 @@ impl<'a> Cursor<'a> {
             return Ok(self.next < end);
         }
         // The access control list may have changed during the wait.
-        handler.open(Some(Action::Consume), self.name).await?;
+        handler.open(Some(Action::Consume), &self.name).await?;
         let records_max = if buggify!("few_records") { 1 } else { READ_RECORDS_MAX };
         handler.count(0).await;
         let read = self.partition.read(self.next, records_max, room.max(1)).await;
-        let read = read.map_err(|error| handler.service.read_error(error, self.name))?;
+        let read = read.map_err(|error| handler.service.read_error(error, &self.name))?;
         // The encoded response is a second copy, and a batch with its append time a third one.
         let shows_append_time = self.partition.shows_append_time();
         let memory: usize = read.iter().map(|stored| stored.batch.bytes().len() + BATCH_BYTES).sum();

@@ -4,7 +4,7 @@ use crate::limits::MESSAGE_BYTES_MAX;
 use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::ApiError;
-use seedlog_kafka::{BadMessage, Decoder, RequestHeader, Wire};
+use seedlog_kafka::{BadMessage, Decoder, ELEMENTS_MAX, Length, RequestHeader, Varint, Version, Wire};
 use seedlog_runtime::memory::{Charge, RESERVED_FROM_BYTES, Reservation, reservations};
 use seedlog_runtime::rpc::ByteReader;
 use std::io;
@@ -18,6 +18,9 @@ pub const ELEMENT_BYTES: usize = 512;
 pub struct Frame<'a> {
     reader: &'a mut ByteReader,
     left: usize,
+    version: Version,
+    /// The array elements and tagged fields so far.
+    elements: usize,
     pub header: RequestHeader,
 }
 
@@ -27,19 +30,31 @@ pub fn invalid(what: impl ToString) -> io::Error {
 }
 
 impl<'a> Frame<'a> {
-    /// Reads the length and the header of the next request.
+    /// Reads the length and the header of the next request, up to its tagged fields.
     pub async fn begin(reader: &'a mut ByteReader) -> io::Result<Frame<'a>> {
-        let mut frame = Frame { reader, left: size_of::<i32>(), header: RequestHeader::default() };
+        let mut frame = Frame {
+            reader,
+            left: size_of::<i32>(),
+            version: RequestHeader::VERSION,
+            elements: 0,
+            header: RequestHeader::default(),
+        };
         frame.left = frame.length("length of the request", FRAME_BYTES_MAX).await?;
         frame.header = frame.field().await?;
         Ok(frame)
+    }
+
+    /// Reads the rest of the header, whose encoding depends on the API.
+    pub async fn finish_header(&mut self, version: Version) -> io::Result<()> {
+        self.version = version;
+        self.skip_tags().await
     }
 
     /// Reads a value that has only numbers and strings. The decoder says how many bytes it needs next.
     pub async fn field<T: Wire>(&mut self) -> io::Result<T> {
         let mut bytes = Vec::new();
         loop {
-            let missing = match T::decode(&mut Decoder::of_request(&bytes, self.header.version)) {
+            let missing = match T::decode(&mut Decoder::of_request(&bytes, self.version)) {
                 Err(BadMessage::Short { missing }) => missing,
                 decoded => return decoded.map_err(invalid),
             };
@@ -47,11 +62,41 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Reads a length or a count. Null counts as 0.
+    /// Reads a length. Null counts as 0.
     pub async fn length(&mut self, name: &str, max: usize) -> io::Result<usize> {
-        let found: i32 = self.field().await?;
-        let length = if found == -1 { Some(0) } else { usize::try_from(found).ok().filter(|length| *length <= max) };
-        length.ok_or_else(|| invalid(format!("the {name} is {found}, expected 0 to {max}")))
+        let Length(length) = self.field().await?;
+        match length.unwrap_or(0) {
+            length if length > max => Err(invalid(format!("the {name} is {length}, expected 0 to {max}"))),
+            length => Ok(length),
+        }
+    }
+
+    /// Reads the length of an array. Null counts as 0.
+    pub async fn count(&mut self) -> io::Result<usize> {
+        let Length(count) = self.field().await?;
+        self.add_elements(count.unwrap_or(0))
+    }
+
+    /// Skips the tagged fields at the end of a struct, if the version has them.
+    pub async fn skip_tags(&mut self) -> io::Result<()> {
+        if !self.version.is_flexible {
+            return Ok(());
+        }
+        let Varint(count) = self.field().await?;
+        for _ in 0..self.add_elements(count)? {
+            let _tag: Varint = self.field().await?;
+            let Varint(length) = self.field().await?;
+            self.skip(length).await?;
+        }
+        Ok(())
+    }
+
+    fn add_elements(&mut self, count: usize) -> io::Result<usize> {
+        self.elements += count;
+        if self.elements > ELEMENTS_MAX {
+            return Err(invalid(BadMessage::Elements { found: self.elements, max: ELEMENTS_MAX }));
+        }
+        Ok(count)
     }
 
     /// The number of unread bytes.
@@ -95,8 +140,8 @@ impl<'a> Frame<'a> {
         }
         let _reservation = reserve(service, length).await.map_err(io::Error::other)?;
         let bytes = self.bytes(length).await?;
-        let mut decoder = Decoder::of_request(&bytes, self.header.version);
-        let message = M::decode(&mut decoder).map_err(invalid)?;
+        let mut decoder = Decoder::of_request(&bytes, self.version);
+        let message = M::decode_tagged(&mut decoder).map_err(invalid)?;
         // The response repeats the names of the request.
         let charge = account.charge(2 * length + decoder.elements() * ELEMENT_BYTES);
         if account.is_closed() { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok((message, charge)) }

@@ -1,8 +1,10 @@
 //! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a new member shows only when all members have joined.
 
+use super::duplicates::distinct;
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
+use super::operations;
 use crate::open::TO_DESCRIBE_A_GROUP;
 use bytes::Bytes;
 use seedlog_auth::Action;
@@ -12,10 +14,18 @@ use seedlog_kafka::messages::{
     DescribedGroup, DescribedMember, ListGroupsRequest, ListGroupsResponse, ListedGroup,
 };
 use seedlog_log::Generation;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// Kafka's name for the rebalance protocol of JoinGroup and SyncGroup.
+const GROUP_TYPE: &str = "classic";
+const STABLE: &str = "Stable";
+const PREPARING: &str = "PreparingRebalance";
+/// From this version on, DescribeGroups reports a missing group as an error (KIP-1043).
+const NOT_FOUND_FROM_VERSION: i16 = 6;
+
 /// Admin clients ask each broker, and some of them do not remove repeats. So only the coordinator lists the groups.
-pub async fn list(handler: &mut Handler, _: ListGroupsRequest) -> ListGroupsResponse {
+pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGroupsResponse {
     let service = &handler.service.clone();
     match handler.confirm().await {
         Err(error) if error.code.is_retriable() => {
@@ -25,57 +35,105 @@ pub async fn list(handler: &mut Handler, _: ListGroupsRequest) -> ListGroupsResp
         _ if !super::brokers::is_coordinator(service) => ListGroupsResponse::default(),
         _ => {
             let (groups, _) = service.monitor().groups();
-            let bytes = groups.iter().map(|(name, group)| name.len() + group.generation.protocol_type.len());
-            handler.count(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 4).sum()).await;
-            let listed = groups.iter().filter(|(name, _)| service.may_see_group(name)).map(|(name, group)| {
-                ListedGroup { name: name.to_owned(), protocol_type: group.generation.protocol_type.clone() }
+            let bytes = groups.iter().map(|(name, group)| name.len() + group.generation().protocol_type.len());
+            handler.count(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 2).sum()).await;
+            let states = Filter::new(&request.states);
+            let has_type = Filter::new(&request.group_types).matches(GROUP_TYPE);
+            let visible = groups.iter().filter(|(name, _)| has_type && service.may_see_group(name));
+            let listed = visible.map(|(name, group)| ListedGroup {
+                name: name.to_owned(),
+                protocol_type: group.generation().protocol_type.clone(),
+                state: state(group.generation()).to_owned(),
+                group_type: GROUP_TYPE.to_owned(),
             });
+            let listed = listed.filter(|group| states.matches(&group.state));
             ListGroupsResponse { groups: listed.collect(), ..ListGroupsResponse::default() }
         }
+    }
+}
+
+/// A set of words in any case. The empty set matches all words.
+struct Filter(BTreeSet<String>);
+
+impl Filter {
+    fn new(words: &[String]) -> Filter {
+        Filter(words.iter().map(|word| word.trim().to_ascii_lowercase()).collect())
+    }
+
+    fn matches(&self, word: &str) -> bool {
+        self.0.is_empty() || self.0.contains(&word.to_ascii_lowercase())
     }
 }
 
 pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
     for name in request.groups {
-        let group = match generation(handler, &name).await {
+        let mut group = match generation(handler, &name).await {
             Ok(Some(generation)) => {
                 handler.count(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
-                described(&generation)
+                described(&generation, current_state(handler, &name, &generation).await)
             }
-            Ok(None) => DescribedGroup { state: "Dead".to_owned(), ..DescribedGroup::default() },
+            Ok(None) => missing(handler, &name),
             Err(error) => DescribedGroup { error: handler.code(error.of_coordinator()), ..DescribedGroup::default() },
         };
+        if request.include_authorized_operations && group.error == ErrorCode::NONE {
+            group.authorized_operations = operations::of_group(&handler.service, &name);
+        }
         response.groups.push(DescribedGroup { name, ..group });
     }
     response
 }
 
-async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
-    handler.open_group(&TO_DESCRIBE_A_GROUP, name).await?;
-    handler.confirm().await?;
-    Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation.clone()))
+fn missing(handler: &Handler, name: &str) -> DescribedGroup {
+    let not_found = || KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {name} not found."));
+    let (error, error_message) = handler.report((handler.version >= NOT_FOUND_FROM_VERSION).then(not_found));
+    DescribedGroup { error, error_message, state: "Dead".to_owned(), ..DescribedGroup::default() }
 }
 
-fn described(generation: &Generation) -> DescribedGroup {
-    let state = match generation.is_assigned {
+/// The generation of a group according to the leader. `None` if there is no such group.
+pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
+    handler.open_group(&TO_DESCRIBE_A_GROUP, name).await?;
+    handler.confirm().await?;
+    Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation().clone()))
+}
+
+fn state(generation: &Generation) -> &'static str {
+    match generation.is_assigned {
         _ if generation.members.is_empty() => "Empty",
-        _ if generation.has_lost_members() => "PreparingRebalance",
-        true => "Stable",
+        _ if generation.has_lost_members() => PREPARING,
+        true => STABLE,
         false => "CompletingRebalance",
-    };
+    }
+}
+
+/// As [`state`], but also asks the coordinator: the log does not show that a new member waits for the others.
+async fn current_state(handler: &Handler, name: &str, generation: &Generation) -> &'static str {
+    if !generation.members.is_empty()
+        && let Ok(group) = handler.open_group(&TO_DESCRIBE_A_GROUP, name).await
+        && group.waits_for_joins().await
+    {
+        return PREPARING;
+    }
+    state(generation)
+}
+
+fn described(generation: &Generation, state: &str) -> DescribedGroup {
+    // As in Kafka, a group shows its protocol and what belongs to it only between rebalances.
+    let is_stable = state == STABLE;
+    let shown = |bytes: &[u8]| if is_stable { Bytes::copy_from_slice(bytes) } else { Bytes::new() };
     let members = generation.present().map(|member| DescribedMember {
         member_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),
-        client_host: member.client_host.clone(),
-        subscription: Bytes::copy_from_slice(&member.subscription),
-        assignment: Bytes::copy_from_slice(&member.assignment),
+        // Kafka shows the address as Java prints it.
+        client_host: format!("/{}", member.client_host),
+        subscription: shown(&member.subscription),
+        assignment: shown(&member.assignment),
     });
     DescribedGroup {
         state: state.to_owned(),
         protocol_type: generation.protocol_type.clone(),
-        protocol: generation.protocol.clone(),
+        protocol: if is_stable { generation.protocol.clone() } else { String::new() },
         members: members.collect(),
         ..DescribedGroup::default()
     }
@@ -83,7 +141,7 @@ fn described(generation: &Generation) -> DescribedGroup {
 
 pub async fn delete(handler: &Handler, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();
-    for name in request.groups {
+    for name in distinct(&request.groups, |name| name).into_iter().cloned() {
         let deleted = async {
             let group = handler.open_group(&[Action::Admin], &name).await?;
             handler.confirm().await?;

@@ -24,6 +24,7 @@ const MESSAGES_MAX: usize = 256;
 
 pub struct Handler {
     pub service: Service,
+    api: Api,
     pub version: i16,
     pub call: Call,
     /// The memory of the response so far.
@@ -42,7 +43,7 @@ impl Handler {
         let call = service.begin_call(Method::Kafka(api), |_| None);
         let (service, charge) = (service.clone().in_call(&call), service.caller().account.charge(0));
         let (confirmation, failure, parts, messages, was_denied) = Default::default();
-        Handler { service, version, call, charge, confirmation, failure, parts, messages, was_denied }
+        Handler { service, api, version, call, charge, confirmation, failure, parts, messages, was_denied }
     }
 
     pub fn end(self) {
@@ -86,7 +87,7 @@ impl Handler {
     /// Opens a topic for `action`, or to describe it. Here the empty name does not mean `default`.
     pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
         self.begin_part().await;
-        check_topic_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, bad))?;
+        check_topic_name(name).map_err(|bad| KafkaError::new(self.code_of_invalid_name(), bad))?;
         let service = &self.service;
         if self.was_denied.load(Relaxed) && !action.map_or_else(|| service.may_see(name), |it| service.may(&[it], name))
         {
@@ -94,6 +95,18 @@ impl Handler {
         }
         let opened = action.map_or_else(|| service.open_to_describe(name), |action| service.open(action, name));
         Ok(opened.inspect_err(|_| self.was_denied.store(true, Relaxed))?)
+    }
+
+    /// Most of Kafka's APIs only look a name up, and do not check it.
+    fn code_of_invalid_name(&self) -> ErrorCode {
+        match self.api {
+            Api::Metadata
+            | Api::CreateTopics
+            | Api::DescribeConfigs
+            | Api::AlterConfigs
+            | Api::IncrementalAlterConfigs => ErrorCode::INVALID_TOPIC_EXCEPTION,
+            _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        }
     }
 
     /// Opens a group for one of the `actions`.
@@ -108,7 +121,8 @@ impl Handler {
         })
     }
 
-    async fn begin_part(&self) {
+    /// Lets other tasks run from time to time.
+    pub async fn begin_part(&self) {
         if self.parts.fetch_add(1, Relaxed) % PARTS_IN_A_ROW == PARTS_IN_A_ROW - 1 {
             yield_now().await;
         }

@@ -19,6 +19,8 @@ use std::future::pending;
 const MEMBER_ID_REQUIRED_FROM_VERSION: i16 = 4;
 /// From this version on, a LeaveGroup request has a list of members.
 const MEMBERS_FROM_VERSION: i16 = 3;
+/// From this version on, a SyncGroup request repeats the protocol of its generation.
+const PROTOCOL_FROM_VERSION: i16 = 5;
 const CLIENT_ID_BYTES_MAX: usize = 64;
 
 /// `closed` returns when the client is gone.
@@ -62,6 +64,10 @@ pub async fn sync(
     request: SyncGroupRequest,
     closed: impl Future<Output = ()>,
 ) -> SyncGroupResponse {
+    if handler.version >= PROTOCOL_FROM_VERSION && (request.protocol_type.is_none() || request.protocol.is_none()) {
+        let error = KafkaError::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "the protocol or its type is null");
+        return SyncGroupResponse { error: handler.code(error), ..Default::default() };
+    }
     match coordinate(handler, Request::Sync(request), closed).await {
         Ok(Response::Sync(response)) => response,
         other => SyncGroupResponse { error: handler.code(failure(other)), ..Default::default() },

@@ -1,10 +1,14 @@
 //! Kafka's protocol. Every node serves every request. docs/kafka.md lists the differences from Kafka, and
 //! docs/internals/kafka.md has the reasons.
 
+mod alter_configs;
 mod brokers;
 mod commits;
-mod configs;
 mod connection;
+mod create_topics;
+mod delete_offsets;
+mod describe_configs;
+mod duplicates;
 mod error;
 mod fetch;
 mod frame;
@@ -13,9 +17,11 @@ mod handler;
 mod members;
 mod metadata;
 mod offsets;
+mod operations;
 mod produce;
 mod responses;
-mod settings;
+mod topic_id;
 mod topics;
+mod versions;
 
 pub(crate) use connection::server;

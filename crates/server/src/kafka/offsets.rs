@@ -1,29 +1,43 @@
 //! ListOffsets: the start of a partition, its end, or its first record of a time. The leader confirms each request,
 //! because a reader takes an end that goes back for lost records.
 
+use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
+use crate::service::Service;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_auth::Action;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
-    ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, OffsetQuery,
+    ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
+use seedlog_log::StoredBatch;
 use seedlog_raft::{Partition, ReadError};
 use seedlog_records::Batch;
-use std::collections::BTreeSet;
+use seedlog_runtime::memory::Charge;
+use std::collections::VecDeque;
+use std::ops::Range;
+
+const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;
 
 pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> ListOffsetsResponse {
-    let (mut response, mut seen) = (ListOffsetsResponse::default(), BTreeSet::new());
+    let asked =
+        request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|query| (&topic.name, query.partition)));
+    let duplicates = Duplicates::among(asked);
+    let mut response = ListOffsetsResponse::default();
     for ByTopic { name, partitions: queries } in &request.topics {
         let mut partitions = Vec::new();
-        for query in queries {
-            let found = match seen.insert((name, query.partition)) {
-                true => find(handler, name, query).await,
-                false => Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request names a partition twice")),
+        for query in distinct(queries, |query| query.partition) {
+            let found = match duplicates.check((name, query.partition), "partition") {
+                Ok(()) => find(handler, name, query).await,
+                Err(error) => Err(error),
             };
-            let found = found.unwrap_or_else(|error| ListedOffset { error: handler.code(error), ..Default::default() });
+            let mut found =
+                found.unwrap_or_else(|error| ListedOffset { error: handler.code(error), ..Default::default() });
+            if handler.version == 0 && found.offset >= 0 && query.max_offsets > 0 {
+                found.offsets.push(found.offset);
+            }
             partitions.push(ListedOffset { partition: query.partition, ..found });
         }
         response.topics.push(ByTopic { name: name.clone(), partitions });
@@ -34,15 +48,22 @@ pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> Lis
 async fn find(handler: &Handler, name: &str, query: &OffsetQuery) -> Result<ListedOffset, KafkaError> {
     handler.confirm().await?;
     // A timestamp is a part of a record.
-    let action = (query.timestamp >= 0).then_some(Action::Consume);
+    let action = (query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP).then_some(Action::Consume);
     let partition = handler.partition(action, name, query.partition).await?.partition;
     let (first, end) = partition.local_range().map_err(|error| handler.service.read_error(error, name))?;
     match query.timestamp {
         EARLIEST => Ok(listed(first, -1)),
         LATEST => Ok(listed(end, -1)),
-        time_ms @ 0.. => Ok(search(handler, name, &partition, time_ms).await?.unwrap_or_default()),
+        MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
+            Ok(search_newest(handler, name, &partition).await?.unwrap_or_default())
+        }
+        time_ms @ 0.. => match search(handler, name, &partition, time_ms).await? {
+            // Version 0 asks where to begin reading.
+            None if handler.version == 0 => Ok(listed(end, -1)),
+            found => Ok(found.unwrap_or_default()),
+        },
         other => {
-            let what = format!("the timestamp is {other}, expected at least {EARLIEST}");
+            let what = format!("version {} of ListOffsets does not have the timestamp {other}", handler.version);
             Err(KafkaError::new(ErrorCode::UNSUPPORTED_VERSION, what))
         }
     }
@@ -65,31 +86,92 @@ async fn search(
         true => partition.offsets_since(time_ms.cast_unsigned()).await,
         false => partition.offsets_to_search(time_ms.cast_unsigned()).await,
     };
-    let mut offsets = offsets.map_err(|error| service.read_error(error, name))?;
-    while !offsets.is_empty() {
-        let batches = match partition.read(offsets.start, READ_RECORDS_MAX, READ_BYTES_MAX).await {
-            // A trim has passed the search.
-            Err(ReadError::OutOfRange { first, .. }) if first > offsets.start => {
-                offsets.start = first;
-                continue;
-            }
-            read => read.map_err(|error| service.read_error(error, name))?,
-        };
-        let _charge = service.caller().account.charge(batches.iter().map(|it| it.batch.bytes().len()).sum());
-        for stored in batches {
-            if by_append_time {
-                return Ok(Some(listed(offsets.start, stored.append_time_ms.cast_signed())));
-            }
-            let skipped = stored.before(std::mem::replace(&mut offsets.start, stored.next_offset()));
-            if Batch::timestamp_ms_max_of(stored.batch.bytes()) >= time_ms
-                && let Some((index, found_ms)) =
-                    service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?
-            {
-                return Ok(Some(listed(stored.first_offset + u64::from(index), found_ms)));
-            }
+    let mut scan = Scan::new(service, name, partition, offsets.map_err(|error| service.read_error(error, name))?);
+    while let Some(Scanned { stored, skipped }) = scan.next().await? {
+        if by_append_time {
+            return Ok(Some(listed(stored.first_offset + u64::from(skipped), stored.append_time_ms.cast_signed())));
+        }
+        if Batch::timestamp_ms_max_of(stored.batch.bytes()) >= time_ms
+            && let Some((index, found_ms)) =
+                service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?
+        {
+            return Ok(Some(listed(stored.first_offset + u64::from(index), found_ms)));
         }
     }
     Ok(None)
+}
+
+/// The first record with the largest timestamp.
+async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> Result<Option<ListedOffset>, ApiError> {
+    let service = &handler.service;
+    let state = partition.state().map_err(|error| service.read_error(error, name))?;
+    if partition.shows_append_time() {
+        return search(handler, name, partition, state.last_time_ms.cast_signed()).await;
+    }
+    if let Some(found) = search(handler, name, partition, state.timestamp_ms_max.cast_signed()).await? {
+        return Ok(Some(found));
+    }
+
+    // That record was deleted, and the log does not know the largest timestamp of the others.
+    let mut newest = ListedOffset::default();
+    let mut scan = Scan::new(service, name, partition, state.first_offset..state.next_offset);
+    while let Some(Scanned { stored, skipped }) = scan.next().await? {
+        if Batch::timestamp_ms_max_of(stored.batch.bytes()) > newest.timestamp {
+            let first_offset = stored.first_offset;
+            newest = service
+                .examine(stored.batch, move |batch, _| {
+                    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
+                        let record = record?;
+                        if record.timestamp_ms > newest.timestamp {
+                            newest = listed(first_offset + u64::from(record.index), record.timestamp_ms);
+                        }
+                    }
+                    Ok::<_, ApiError>(newest)
+                })
+                .await?;
+        }
+    }
+    Ok(Some(newest))
+}
+
+/// Reads the batches of a range of offsets, and leaves out those that are deleted meanwhile.
+struct Scan<'a> {
+    service: &'a Service,
+    name: &'a str,
+    partition: &'a Partition,
+    offsets: Range<u64>,
+    buffered: VecDeque<StoredBatch>,
+    charge: Charge,
+}
+
+struct Scanned {
+    stored: StoredBatch,
+    /// The number of the batch's records before the range.
+    skipped: u32,
+}
+
+impl<'a> Scan<'a> {
+    fn new(service: &'a Service, name: &'a str, partition: &'a Partition, offsets: Range<u64>) -> Scan<'a> {
+        let charge = service.caller().account.charge(0);
+        Scan { service, name, partition, offsets, buffered: VecDeque::new(), charge }
+    }
+
+    async fn next(&mut self) -> Result<Option<Scanned>, ApiError> {
+        while !self.offsets.is_empty() {
+            if let Some(stored) = self.buffered.pop_front() {
+                let skipped = stored.before(self.offsets.start);
+                self.offsets.start = stored.next_offset();
+                return Ok(Some(Scanned { stored, skipped }));
+            }
+            match self.partition.read(self.offsets.start, READ_RECORDS_MAX, READ_BYTES_MAX).await {
+                Ok(batches) => self.buffered = batches.into(),
+                Err(ReadError::OutOfRange { first, .. }) if first > self.offsets.start => self.offsets.start = first,
+                Err(error) => return Err(self.service.read_error(error, self.name)),
+            }
+            self.charge.set(self.buffered.iter().map(|stored| stored.batch.bytes().len()).sum());
+        }
+        Ok(None)
+    }
 }
 
 /// The position and the timestamp of the batch's first such record after the `skipped` ones.

@@ -10,9 +10,9 @@ use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
 use super::responses::{Response, Responses};
 use crate::open::Target;
-use crate::produce::check;
 use crate::service::Service;
 use crate::stopping::Stopping;
+use crate::valid_batch::ValidBatch;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
@@ -20,7 +20,7 @@ use seedlog_auth::Action;
 use seedlog_kafka::messages::{
     ByTopic, InitProducerIdRequest, InitProducerIdResponse, ProduceOptions, ProduceResponse, ProducedPartition,
 };
-use seedlog_kafka::{ELEMENTS_MAX, ErrorCode};
+use seedlog_kafka::{Api, ErrorCode};
 use seedlog_log::{Append, Conditions};
 use seedlog_raft::{Partition, Pending};
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
@@ -82,13 +82,11 @@ impl Writes {
     pub async fn produce(&self, mut handler: Handler, mut frame: Frame<'_>, responses: &Responses) -> io::Result<()> {
         let options: ProduceOptions = frame.field().await?;
         let mut refusal = check_options(&options, handler.version).err();
-        let count = frame.length("number of topics", ELEMENTS_MAX).await?;
-        let (mut topics, mut elements) = (Vec::new(), count);
-        for _ in 0..count {
+        let mut topics = Vec::new();
+        for _ in 0..frame.count().await? {
             let (name, mut partitions): (String, _) = (frame.field().await?, Vec::new());
             handler.count(ELEMENT_BYTES + name.len()).await;
-            for _ in 0..frame.length("number of partitions", ELEMENTS_MAX - elements).await? {
-                elements += 1;
+            for _ in 0..frame.count().await? {
                 handler.count(2 * ELEMENT_BYTES).await;
                 let number = frame.field().await?;
                 let proposed = match read_batch(&handler, &mut frame, &name, number, refusal.as_ref()).await? {
@@ -99,7 +97,9 @@ impl Writes {
                 let is_unavailable = |error: &&KafkaError| error.code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
                 refusal = refusal.or_else(|| proposed.as_ref().err().filter(is_unavailable).cloned());
                 partitions.push((number, proposed));
+                frame.skip_tags().await?;
             }
+            frame.skip_tags().await?;
             topics.push(ByTopic { name, partitions });
         }
         frame.skip(frame.left()).await?;
@@ -116,8 +116,7 @@ impl Writes {
         responses: &Responses,
     ) -> Proposed {
         let service = &handler.service;
-        let checked = async { service.examine(Batch::parse(bytes)?, check).await }.await.map_err(KafkaError::from);
-        let batch = checked.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
+        let batch = check_batch(handler, &target.partition, bytes).await?;
         let any_start = batch.producer().is_some_and(|producer| target.partition.is_untracked(producer.id));
         // The wait lasts while the client reads no response, and other clients must not wait for its reservation.
         let _charge =
@@ -161,7 +160,8 @@ impl Writes {
             // The client can notice nothing else.
             self.closing.set();
         }
-        let response = correlation_id.map(|id| Response::new(&response, handler.version, id, handler.charge.account()));
+        let response = correlation_id
+            .map(|id| Response::new(Api::Produce, &response, handler.version, id, handler.charge.account()));
         handler.end();
         response.unwrap_or_default()
     }
@@ -205,6 +205,18 @@ async fn read_batch(
         }
         Err(refused) => frame.skip(length).await.map(|()| Err(refused)),
     }
+}
+
+async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> Result<Batch, KafkaError> {
+    let service = &handler.service;
+    let valid = service.examine(Batch::parse(bytes)?, ValidBatch::new::<KafkaError>).await;
+    let valid = valid.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
+
+    if valid.check_for(Some(partition), service.limits()).is_err() {
+        handler.confirm().await?;
+        valid.check_for(Some(partition), service.limits())?;
+    }
+    Ok(valid.batch)
 }
 
 /// Waits for a batch of `count` records and `bytes` bytes.
@@ -253,16 +265,19 @@ pub fn no_transactions() -> KafkaError {
 }
 
 pub async fn init_producer_id(handler: &Handler, request: InitProducerIdRequest) -> InitProducerIdResponse {
-    let registered = match request.transactional_id.filter(|id| !id.is_empty()) {
+    let registered = match request.transactional_id.as_deref() {
+        Some("") => Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the transactional id is empty")),
         Some(_) => Err(no_transactions()),
+        None if (request.producer_id == -1) != (request.producer_epoch == -1) => {
+            Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request has only one of producer id and epoch"))
+        }
+        // As in Kafka, a producer without a transactional id always gets a new id.
         None => handler.service.open_producer().await.map_err(KafkaError::from),
     };
     match registered {
         Ok(id) => InitProducerIdResponse { producer_id: id.cast_signed(), producer_epoch: 0, ..Default::default() },
         Err(error) => {
-            let error = error
-                .retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE)
-                .replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+            let error = error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE).of_cluster();
             InitProducerIdResponse { error: handler.code(error), ..Default::default() }
         }
     }

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, poll_immediate};
-use seedlog_kafka::{Wire, response_frame};
+use seedlog_kafka::{Api, Wire, response_frame};
 use seedlog_runtime::memory::{Account, Charge};
 use seedlog_runtime::rpc::ByteWriter;
 use std::io;
@@ -17,8 +17,8 @@ pub struct Response {
 }
 
 impl Response {
-    pub fn new(message: &impl Wire, version: i16, correlation_id: i32, account: &Account) -> Response {
-        let frame = response_frame(message, version, correlation_id);
+    pub fn new(api: Api, message: &impl Wire, version: i16, correlation_id: i32, account: &Account) -> Response {
+        let frame = response_frame(api, message, version, correlation_id);
         Response { _charge: account.charge(frame.len()), frame }
     }
 }

@@ -1,60 +1,21 @@
-//! The requests that create, grow, trim, measure and delete topics. Each waits for its commit, whatever its timeout.
+//! The requests that change, trim, measure and delete topics. Each waits for its commit, whatever its timeout.
 
+use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
-use super::settings;
+use super::topic_id::{Identified, identify, uuid};
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
 use seedlog_auth::Action;
-use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
-    ByTopic, Config, CreatePartitionsRequest, CreateTopicsRequest, CreateTopicsResponse, DeleteRecordsRequest,
-    DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic, DescribeLogDirsRequest,
-    DescribeLogDirsResponse, LATEST, LogDir, NewPartitions, NewTopic, PartitionSize, TopicResult, TrimPoint,
-    TrimmedPartition,
+    ByTopic, DeleteRecordsRequest, DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, LATEST, ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsResponse, LogDir, PartitionSize, TopicToDelete, TrimPoint, TrimmedPartition,
 };
+use seedlog_kafka::{ErrorCode, NO_UUID};
 use seedlog_log::TopicChange;
 use seedlog_raft::Topic;
 use std::collections::BTreeSet;
-
-pub async fn create(handler: &Handler, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let mut response = CreateTopicsResponse::default();
-    for topic in request.topics {
-        let created = create_one(handler, &topic, request.validate_only).await;
-        response.topics.push(result(handler, topic.name, created));
-    }
-    response
-}
-
-async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) -> Result<(), KafkaError> {
-    let opened = handler.open(Some(Action::Admin), &topic.name).await?;
-    handler.confirm().await?;
-    check_unassigned(&topic.assignments)?;
-    let (factor, voters) = (topic.replication_factor, settings::voters(&handler.service));
-    if factor != -1 && !(1..=voters as i16).contains(&factor) {
-        let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
-        return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
-    }
-    let default = handler.service.kafka_partitions().cast_signed();
-    let mut change = growth(0, if topic.partitions == -1 { default } else { topic.partitions })?;
-    for Config { name, value } in &topic.configs {
-        settings::set(&handler.service, &mut change, name, value.as_deref())?;
-    }
-    Ok(if validate_only { opened.dry_run(None, change) } else { opened.create(change).await.map(drop) }?)
-}
-
-pub async fn create_partitions(handler: &Handler, request: CreatePartitionsRequest) -> CreateTopicsResponse {
-    let mut response = CreateTopicsResponse::default();
-    for NewPartitions { name, count, assignments } in request.topics {
-        let change = |topic: &Topic| {
-            check_unassigned(&assignments.unwrap_or_default())?;
-            growth(topic.partitions(), count)
-        };
-        let grown = set(handler, &name, request.validate_only, change).await;
-        response.topics.push(result(handler, name, grown));
-    }
-    response
-}
 
 /// Makes the change that `change` returns for the topic.
 pub async fn set(
@@ -67,44 +28,49 @@ pub async fn set(
     let topic = handler.topic(&opened).await?;
     let change = change(&topic)?;
     if validate_only {
-        return Ok(opened.dry_run(Some(&topic), change)?);
+        opened.dry_run(Some(&topic), change)?;
+        return Ok(());
     }
     topic.set(change).await.map(drop).map_err(|error| handler.service.produce_error(error, name).into())
 }
 
-fn growth(existing: u32, wanted: i32) -> Result<TopicChange, KafkaError> {
-    if wanted <= existing.cast_signed() {
-        let what = format!("the number of partitions is {wanted}, expected more than {existing}");
-        return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, what));
-    }
-    Ok(TopicChange { partitions: Some(wanted.cast_unsigned()), ..TopicChange::default() })
-}
-
-fn check_unassigned<T>(assignments: &[T]) -> Result<(), KafkaError> {
-    let what = "replicas cannot be assigned, because each node has all partitions";
-    if assignments.is_empty() { Ok(()) } else { Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, what)) }
-}
-
-fn result(handler: &Handler, name: String, result: Result<(), KafkaError>) -> TopicResult {
-    let error = result.err().map(|it| it.replacing(ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_CONTROLLER));
-    let (error, error_message) = handler.report(error);
-    TopicResult { name, error, error_message }
-}
-
 pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+    let mut asked = request.topics;
+    asked.extend(request.names.into_iter().map(|name| TopicToDelete { name: Some(name), id: NO_UUID }));
+    let duplicates = Duplicates::among(asked.iter().map(|topic| (&topic.name, topic.id)));
+
     let mut response = DeleteTopicsResponse::default();
-    for name in request.topics {
-        let deleted = delete_one(handler, &name).await;
-        let TopicResult { name, error, .. } = result(handler, name, deleted);
-        response.topics.push(DeletedTopic { name, error });
+    for topic in distinct(&asked, |topic| (&topic.name, topic.id)) {
+        let deleted = async {
+            duplicates.check((&topic.name, topic.id), "topic")?;
+            delete_one(handler, topic).await
+        };
+        response.topics.push(match deleted.await {
+            Ok(topic) => DeletedTopic { topic, ..DeletedTopic::default() },
+            Err(error) => {
+                let error = if topic.name.is_none() { error.of_topic_id() } else { error };
+                let (error, error_message) = handler.report(Some(error.of_controller()));
+                DeletedTopic { topic: topic.clone(), error, error_message }
+            }
+        });
     }
     response
 }
 
-async fn delete_one(handler: &Handler, name: &str) -> Result<(), KafkaError> {
-    let topic_id = Some(handler.topic(&handler.open(Some(Action::Admin), name).await?).await?.id());
-    handler.service.delete_topic(DeleteTopicRequest { topic: name.to_owned(), topic_id }).await?;
-    Ok(())
+/// Returns both the name and the id of the deleted topic.
+async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToDelete, KafkaError> {
+    let (name, id) = match &asked.name {
+        Some(name) if asked.id == NO_UUID => (name.clone(), None),
+        None if asked.id != NO_UUID => {
+            let Identified { name, id } = identify(handler, asked.id).await?;
+            (name.to_string(), Some(id))
+        }
+        _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "give either the name of a topic or its id")),
+    };
+    let current = handler.topic(&handler.open(Some(Action::Admin), &name).await?).await?;
+    let id = id.unwrap_or(current.id());
+    handler.service.delete_topic(DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) }).await?;
+    Ok(TopicToDelete { name: Some(name), id: uuid(&handler.service, id) })
 }
 
 pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
@@ -125,7 +91,14 @@ pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) ->
 
 async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result<u64, KafkaError> {
     handler.confirm().await?;
-    let target = handler.partition(Some(Action::Admin), name, number).await?;
+    let opened = handler.open(Some(Action::Admin), name).await?;
+    let topic = handler.topic(&opened).await?;
+    let target = opened.partition_of(&topic, Some(number.cast_unsigned()))?;
+    let cleanup = topic.settings().ok_or_else(|| opened.deleted())?.cleanup();
+    if cleanup.compacts && !cleanup.deletes {
+        return Err(KafkaError::new(ErrorCode::POLICY_VIOLATION, "the topic's cleanup.policy does not include delete"));
+    }
+
     let (first, next) = target.partition.range();
     let asked = if offset == LATEST { next } else { offset.cast_unsigned() };
     if asked > next {
@@ -153,4 +126,14 @@ pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsReques
     let topics = topics.filter(|topic| !topic.partitions.is_empty()).collect();
     let directory = LogDir { error: handler.report(listed.err()).0, path: "/seedlog".to_owned(), topics };
     DescribeLogDirsResponse { throttle_time_ms: 0, directories: vec![directory] }
+}
+
+/// Each node has all partitions, so none is ever being reassigned.
+pub async fn list_reassignments(
+    handler: &Handler,
+    _: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    let refusal = handler.service.open_status().err().map(|error| KafkaError::from(error).of_cluster());
+    let (error, error_message) = handler.report(refusal);
+    ListPartitionReassignmentsResponse { error, error_message, ..Default::default() }
 }

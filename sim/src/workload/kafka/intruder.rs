@@ -2,7 +2,7 @@
 
 use super::*;
 use seedlog_client::kafka::messages::{
-    DeleteRecordsRequest, FetchPartition, FetchRequest, JoinGroupRequest, MetadataRequest, OffsetFetchRequest,
+    DeleteRecordsRequest, FETCH_BY_ID_FROM_VERSION, JoinGroupRequest, OffsetDeleteRequest, OffsetFetchRequest,
     ProducePartition, ProduceRequest, TrimPoint,
 };
 use seedlog_records::Batch;
@@ -30,7 +30,8 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             connection.call(&request).await?.topics[0].partitions[0].error
         }
         "KafkaFetch" => {
-            let topics = vec![ByTopic { name, partitions: vec![FetchPartition::default()] }];
+            connection.limit_version(Api::Fetch, FETCH_BY_ID_FROM_VERSION - 1);
+            let topics = vec![FetchTopic { name, partitions: vec![FetchPartition::default()], ..Default::default() }];
             connection.call(&FetchRequest { topics, ..Default::default() }).await?.topics[0].partitions[0].error
         }
         "KafkaDeleteRecords" => {
@@ -38,9 +39,11 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             connection.call(&DeleteRecordsRequest { topics, timeout_ms: 0 }).await?.topics[0].partitions[0].error
         }
         "KafkaJoinGroup" => connection.call(&JoinGroupRequest { group: name, ..Default::default() }).await?.error,
-        "KafkaOffsetFetch" => connection.call(&OffsetFetchRequest { group: name, topics: None }).await?.error,
+        "KafkaOffsetFetch" => connection.call(&OffsetFetchRequest { group: name, ..Default::default() }).await?.error,
+        "KafkaOffsetDelete" => connection.call(&OffsetDeleteRequest { group: name, topics: Vec::new() }).await?.error,
         "KafkaMetadata" => {
-            connection.call(&MetadataRequest { topics: Some(vec![name]), ..Default::default() }).await?.topics[0].error
+            let topics = Some(vec![MetadataTopic::named(name)]);
+            connection.call(&MetadataRequest { topics, ..Default::default() }).await?.topics[0].error
         }
         other => unreachable!("no call {other}"),
     })

@@ -120,6 +120,8 @@ impl Member {
             member_id: joined.member_id.clone(),
             instance_id: self.instance_id.clone(),
             assignments: vec![MemberAssignment { member_id: joined.member_id, assignment: assignment.clone().into() }],
+            protocol_type: joined.protocol_type,
+            protocol: Some(joined.protocol),
         };
         let synced = self.session.call(request).await.filter(|synced| synced.error == ErrorCode::NONE)?;
         let world = &self.maker.world;
@@ -167,7 +169,8 @@ impl Member {
     async fn fetch(&mut self) {
         self.session.move_on();
         let topics = Some(by_topic(self.maker.place, vec![self.maker.place.partition as i32]));
-        let Some(response) = self.session.call(OffsetFetchRequest { group: self.group.clone(), topics }).await else {
+        let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let Some(response) = self.session.call(request).await else {
             return;
         };
         if self.passes("an OffsetFetch", response.error)

@@ -1,6 +1,8 @@
-//! Clients that speak Kafka's protocol, and react to its error codes as librdkafka and Java's client do. The protocol has
-//! no topic ids, so these clients work only in topics that stay.
+//! Clients that speak Kafka's protocol, and react to its error codes as librdkafka and Java's client do. Only Fetch has
+//! topic ids, so all clients but that of `by_id.rs` work in topics that stay.
 
+pub mod admin;
+pub mod by_id;
 #[cfg(madsim)]
 pub mod intruder;
 #[cfg(madsim)]
@@ -9,9 +11,13 @@ pub mod producer;
 pub mod reader;
 
 use super::*;
-use seedlog_client::kafka::messages::ByTopic;
-use seedlog_client::kafka::{Connection, ErrorCode, Request};
+use seedlog_api::v1::StoredBatch;
+use seedlog_client::kafka::messages::{
+    ByTopic, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, MetadataRequest, MetadataTopic,
+};
+use seedlog_client::kafka::{Api, Connection, ErrorCode, Request, Uuid};
 use seedlog_runtime::clock;
+use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::Dialer;
 use std::io;
 
@@ -20,11 +26,24 @@ struct Session {
     site: u32,
     caller: Caller,
     connection: Option<Connection>,
+    /// Whether the client has only the versions before the flexible encoding.
+    is_old: bool,
 }
 
 impl Session {
     fn new(maker: &Maker) -> Session {
-        Session { site: maker.plan.site, caller: maker.caller(), connection: None }
+        let is_old =
+            keyed(maker.plan.seed, &["kafka versions".into(), u64::from(maker.client).into()]).random_bool(0.3);
+        Session { site: maker.plan.site, caller: maker.caller(), connection: None, is_old }
+    }
+
+    async fn connect(&mut self) -> io::Result<Connection> {
+        let mut connection = Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?;
+        for &api in Api::ALL.iter().filter(|_| self.is_old) {
+            let last_classic = api.versions().rfind(|number| !api.version(*number).is_flexible);
+            connection.limit_version(api, last_classic.unwrap_or(0));
+        }
+        Ok(connection)
     }
 
     /// Sends all requests, and then waits for their responses. The last responses are missing if the connection ends
@@ -34,7 +53,7 @@ impl Session {
         let exchanged = clock::timeout(PATIENCE, async {
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
-                None => Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?,
+                None => self.connect().await?,
             };
             for request in requests {
                 connection.send(request).await?;
@@ -55,6 +74,27 @@ impl Session {
         self.exchange(&[request]).await.pop()
     }
 
+    /// The id of the topic that has this name now.
+    async fn topic_id(&mut self, name: &str) -> Option<Uuid> {
+        let topics = Some(vec![MetadataTopic::named(name)]);
+        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let topic = self.call(request).await?.topics.pop()?;
+        (topic.error == ErrorCode::NONE).then_some(topic.id)
+    }
+
+    /// An old client sends the name of the topic, and a new one its id.
+    async fn fetch(
+        &mut self,
+        name: &str,
+        id: Uuid,
+        asked: FetchPartition,
+        max_wait_ms: i32,
+    ) -> Option<FetchedPartition> {
+        let topics = vec![FetchTopic { name: name.to_owned(), id, partitions: vec![asked] }];
+        let request = FetchRequest { max_wait_ms, min_bytes: 1, topics, ..FetchRequest::default() };
+        self.call(request).await?.topics.pop()?.partitions.pop()
+    }
+
     /// The next request opens a new connection, probably to another node.
     fn move_on(&mut self) {
         self.connection = None;
@@ -66,11 +106,30 @@ fn by_topic<P>(place: Place, partitions: Vec<P>) -> Vec<ByTopic<P>> {
     vec![ByTopic { name: place.topic.to_owned(), partitions }]
 }
 
+/// The records of a response from `offset` on.
+fn fetched_records(maker: &Maker, fetched: FetchedPartition, offset: u64) -> Vec<Record> {
+    let Maker { client, place, world, .. } = maker;
+    let mut records = Vec::new();
+    for (first_offset, batch) in fetched.batches.0 {
+        let stored = StoredBatch {
+            first_offset: first_offset.cast_unsigned(),
+            batch: batch.bytes().clone(),
+            partition: place.partition,
+            ..StoredBatch::default()
+        };
+        match stored.decode_records() {
+            Ok(decoded) => records.extend(decoded.into_iter().filter(|record| record.offset >= offset)),
+            Err(bad) => world.complain("linearizable", format!("client {client} fetched {place} at {offset}: {bad}")),
+        }
+    }
+    records
+}
+
 /// Complains unless the client can try again. The topic and the client's permissions never go away.
 fn expect_retriable(maker: &Maker, request: &str, error: ErrorCode) {
     let what = format!("client {} got {error:?} for {request} in {}", maker.client, maker.place);
     match error {
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => maker.world.complain("topics", what),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => maker.world.complain("topics", what),
         error if !error.is_retriable() => maker.world.complain("kafka", what),
         _ => maker.world.event(what),
     }

@@ -2,28 +2,34 @@
 //! of a timestamp. A node that lags must not show in any answer.
 
 use super::*;
-use seedlog_api::v1::StoredBatch;
-use seedlog_client::kafka::messages::{
-    EARLIEST, FetchPartition, FetchRequest, LATEST, ListOffsetsRequest, ListedOffset, MetadataRequest, OffsetQuery,
-};
+use seedlog_client::kafka::messages::{EARLIEST, LATEST, ListOffsetsRequest, ListedOffset, MAX_TIMESTAMP, OffsetQuery};
 use std::collections::BTreeMap;
 
 struct Reader {
     maker: Maker,
     session: Session,
+    topic_id: Uuid,
     next: u64,
     /// By offset: the timestamps of the records that the reader has seen.
     timestamps: BTreeMap<u64, i64>,
 }
 
-pub async fn tail(maker: Maker) {
-    let mut reader = Reader { session: Session::new(&maker), maker, next: 0, timestamps: BTreeMap::new() };
+pub async fn tail(mut maker: Maker) {
+    let mut session = Session::new(&maker);
+    let topic_id = loop {
+        match session.topic_id(maker.place.topic).await {
+            Some(id) => break id,
+            None => maker.back_off().await,
+        }
+    };
+    let mut reader = Reader { session, maker, topic_id, next: 0, timestamps: BTreeMap::new() };
     loop {
         let answered = match reader.maker.rng.random_range(0..16) {
             0 => reader.metadata().await,
             1 => reader.end().await,
             2 => reader.by_time().await,
             3 => reader.fetch_at_the_end().await,
+            4 if !reader.session.is_old => reader.newest().await,
             _ => reader.fetch_next().await,
         };
         if answered.is_none() || reader.maker.rng.random_bool(0.03) {
@@ -64,10 +70,8 @@ impl Reader {
         let Maker { client, place, ref mut rng, ref world, .. } = self.maker;
         let (partition, max_bytes) = (place.partition.cast_signed(), 1 << rng.random_range(6..18));
         let asked = FetchPartition { partition, offset: offset.cast_signed(), max_bytes, ..FetchPartition::default() };
-        let request =
-            FetchRequest { max_wait_ms, min_bytes: 1, topics: by_topic(place, vec![asked]), ..Default::default() };
         let (called_ns, is_first) = (now_ns(), self.session.connection.is_none());
-        let fetched = self.session.call(request).await?.topics.pop()?.partitions.pop()?;
+        let fetched = self.session.fetch(place.topic, self.topic_id, asked, max_wait_ms).await?;
         let next = fetched.high_watermark.cast_unsigned();
         let complain =
             |what| world.complain("linearizable", format!("client {client} fetched {place} at {offset}: {what}"));
@@ -91,16 +95,7 @@ impl Reader {
                 return None;
             }
         }
-        let mut records = Vec::new();
-        for (first_offset, batch) in fetched.batches.0 {
-            let (first_offset, batch) = (first_offset.cast_unsigned(), batch.bytes().clone());
-            match (StoredBatch { first_offset, batch, partition: place.partition, ..Default::default() })
-                .decode_records()
-            {
-                Ok(decoded) => records.extend(decoded.into_iter().filter(|record| record.offset >= offset)),
-                Err(bad) => complain(bad.to_string()),
-            }
-        }
+        let records = fetched_records(&self.maker, fetched, offset);
         if let Some(first) = records.first().filter(|first| first.offset != offset) {
             complain(format!("the first record has offset {}", first.offset));
         }
@@ -145,11 +140,25 @@ impl Reader {
         Some(())
     }
 
+    /// No record that the reader has seen, and that still exists, may be newer than the newest one.
+    async fn newest(&mut self) -> Option<()> {
+        let ListedOffset { offset, timestamp, .. } = self.list(MAX_TIMESTAMP).await?;
+        let Maker { world, client, place, .. } = &self.maker;
+        let contradicts =
+            |(at, ms): &(&u64, &i64)| **ms > timestamp || (at.cast_signed() == offset && **ms != timestamp);
+        if let Some(known) = self.timestamps.range(world.starts_at(*place)..).find(contradicts) {
+            let what =
+                format!("client {client} asked {place} for its largest timestamp, and got {timestamp} at {offset}");
+            world.complain("kafka", format!("{what}; it knows {known:?}"));
+        }
+        Some(())
+    }
+
     async fn metadata(&mut self) -> Option<()> {
         let Maker { client, place, .. } = self.maker;
         let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..MetadataRequest::default() };
         let response = self.session.call(request).await?;
-        let topic = response.topics.iter().find(|topic| topic.name == place.topic);
+        let topic = response.topics.iter().find(|topic| topic.name.as_deref() == Some(place.topic));
         if topic.map(|topic| topic.partitions.len()) != Some(self.maker.partitions() as usize) {
             self.maker.world.complain("topics", format!("client {client} asked for {place}, and got {topic:?}"));
         }

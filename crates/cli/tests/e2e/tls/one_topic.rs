@@ -8,7 +8,7 @@ use crate::node::{SOON, must, seedlog, text};
 use crate::process::Process;
 use seedlog_api::v1::ProduceRequest;
 use seedlog_api::v1::log_client::LogClient;
-use seedlog_client::kafka::messages::MetadataRequest;
+use seedlog_client::kafka::messages::{MetadataRequest, MetadataTopic};
 use seedlog_client::kafka::{Connection, ErrorCode};
 use tonic::Code;
 
@@ -87,7 +87,8 @@ async fn a_kafka_request_for_many_foreign_topics_is_one_line_of_the_audit_log() 
     let Secured { node, certs, .. } = &start();
     let mut connection = Connection::open(&certs.dialer("shop"), &node.rpc).await.unwrap();
     let names = (0..1000).map(|number| format!("other-{number}")).chain(["default", "orders"].map(String::from));
-    let request = MetadataRequest { topics: Some(names.collect()), ..MetadataRequest::default() };
+    let request =
+        MetadataRequest { topics: Some(names.map(MetadataTopic::named).collect()), ..MetadataRequest::default() };
     let mut topics = connection.call(&request).await.unwrap().topics;
     assert_eq!(topics.pop().unwrap().error, ErrorCode::NONE);
     assert!(topics.iter().all(|topic| topic.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED));

@@ -113,9 +113,7 @@ impl Queue {
             Error::Server(ProducerForgotten { .. }) if !resumes => self.renumber(None),
             Error::Server(refused) if refused.is_final_for_the_producer() => return Err(error),
             // One record may be the cause. Halve the batch, until only this record fails.
-            Error::Server(RecordTooLarge { .. } | BatchTooLarge { .. } | Malformed { .. })
-                if self.batches[0].callers.len() > 1 =>
-            {
+            Error::Server(refused) if refused.is_caused_by_the_records() && self.batches[0].callers.len() > 1 => {
                 self.split_first(self.batches[0].callers.len() / 2);
                 // More than five batches could be in doubt now, and the log would not know all their offsets. A
                 // producer that resumes needs no offsets.

@@ -24,12 +24,12 @@ impl Log {
         self.change("g", GroupChange::Assign { generation, assignments: vec![vec![7]] })
     }
 
-    fn commit(&mut self, name: &str, by: Committer, partition: u32, offset: u64) -> Result<(), Refusal> {
+    fn commit(&mut self, name: &str, by: Committer, partition: u32, offset: i64) -> Result<(), Refusal> {
         let offsets = [(partition, Some(Committed { offset, ..Committed::default() }))].into();
         self.change(name, GroupChange::CommitOffsets { by, offsets })
     }
 
-    fn offset(&self, partition: u32) -> Option<u64> {
+    fn offset(&self, partition: u32) -> Option<i64> {
         Some(self.0.get("g")?.offsets.get(&partition)?.offset)
     }
 }
@@ -52,7 +52,7 @@ fn only_a_current_member_of_an_assigned_generation_commits() {
     assert_eq!(log.begin("g", 2, &["b1"], 0), Err(BadGroup::Generation { given: 1, current: 2 }.into()));
     assert!(log.assign(1).is_err() && log.assign(2).is_ok() && log.assign(2).is_err());
     log.change("g", GroupChange::ReplaceMember { generation: 2, old_id: "a1".into(), member: member("a2") }).unwrap();
-    assert_eq!(log.0.get("g").unwrap().generation.member("a2").unwrap().assignment, [7]);
+    assert_eq!(log.0.get("g").unwrap().generation().member("a2").unwrap().assignment, [7]);
     for (committer, refusal) in [
         (by(1, "a2"), BadGroup::Generation { given: 1, current: 2 }),
         (by(2, "b1"), BadGroup::UnknownMember),

@@ -1,7 +1,7 @@
 //! Tests of the fold. They write entries and outcomes as short words: `check("entries", "outcomes")`.
 
 use super::*;
-use crate::{BadTopic, Conditions, TopicChange};
+use crate::{BadTopic, Conditions, ConfigKey, TopicChange};
 use seedlog_records::Batch;
 
 /// Records: `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in
@@ -207,11 +207,24 @@ fn a_feature_level_never_goes_down_and_only_the_leader_that_asked_the_members_ra
 #[test]
 fn retention_trims_nothing_after_its_limit_has_changed() {
     let limited = |age_ms_max| crate::Retention { age_ms_max, bytes_max: 0 };
-    for (now_ms, trimmed) in [(5, vec![Some(2)]), (6, vec![]), (0, vec![])] {
+    for (now_ms, trimmed) in [(5, vec![Some(2)]), (6, vec![]), (-1, vec![])] {
         let mut state = State::default();
         state.apply(&entry(0, "3")).unwrap();
-        let change = TopicChange { age_ms_max: Some(now_ms), ..TopicChange::default() };
+        let change = TopicChange::default().with(ConfigKey::RetentionMs, now_ms);
         state.try_out(Command::SetTopic { topic: 0, change }).unwrap();
         assert_eq!(state.try_out(Command::ApplyRetention(vec![(0, 2, limited(5))])), Ok(Outcome::Trimmed(trimmed)));
+    }
+}
+
+#[test]
+fn a_batch_above_max_message_bytes_is_refused() {
+    let batch = entry(0, "3");
+    let bytes = Append::inspect(&batch.payload).unwrap().batch_bytes;
+    let refused = Outcome::Refused(Refusal::BatchTooLarge { bytes, max: bytes - 1 });
+    for (max, wanted) in [(bytes, Outcome::Appended { first_offset: 0, count: 3 }), (bytes - 1, refused)] {
+        let mut state = State::default();
+        let change = TopicChange::default().with(ConfigKey::MaxMessageBytes, max);
+        state.try_out(Command::SetTopic { topic: 0, change }).unwrap();
+        assert_eq!(state.apply(&batch), Ok(wanted));
     }
 }

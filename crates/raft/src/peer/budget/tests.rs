@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::{
-    Append, Checkpoint, Command, EntryId, FeatureLevel, Identity, Kind, PARTITIONS_MAX, ProducerSequence, TOPICS_MAX,
-    TopicChange,
+    Append, CONFIG_BYTES_MAX, Checkpoint, Command, ConfigKey, EntryId, FeatureLevel, Identity, Kind, PARTITIONS_MAX,
+    ProducerSequence, TOPICS_MAX, TopicChange,
 };
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use std::collections::BTreeMap;
@@ -97,6 +97,8 @@ fn the_largest_checkpoint_fits_into_a_message() {
     for number in 0..TOPICS_MAX {
         let (partitions, mirror_of) = (Some((PARTITIONS_MAX / TOPICS_MAX) as u32), Some("m".repeat(64)));
         let settings = TopicChange { partitions, mirror_of, ..TopicChange::default() };
+        let value = "x".repeat(CONFIG_BYTES_MAX / ConfigKey::ALL.len());
+        let settings = ConfigKey::ALL.iter().fold(settings, |change, key| change.with(*key, &value));
         apply(Kind::Command, Command::CreateTopic { name: format!("{number:0249}"), settings }.encode());
     }
     for number in 0..2 * PARTITIONS_MAX as u32 {

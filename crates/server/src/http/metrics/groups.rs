@@ -14,10 +14,10 @@ pub fn add(page: &mut Page, service: &Service) {
     let shows_all = service.caller().identity.is_none();
     let mut shown: Vec<_> = groups.iter().filter(|(name, _)| shows_all || service.may_see_group(name)).collect();
     page.gauge("groups", "Consumer groups of the cluster", shown.len() as u64);
-    shown.sort_by_key(|(_, group)| group.generation.members.is_empty());
+    shown.sort_by_key(|(_, group)| group.generation().members.is_empty());
     shown.truncate(SERIES_MAX);
     let each = |value: fn(&seedlog_log::Generation) -> u64| {
-        shown.iter().map(move |(name, group)| ([name.to_string()], value(&group.generation)))
+        shown.iter().map(move |(name, group)| ([name.to_string()], value(group.generation())))
     };
     page.gauges("group_members", "Members of a group", ["group"], each(|it| it.members.len() as u64));
     let help = "The generation of a group. Each rebalance adds 1";
@@ -30,7 +30,7 @@ pub fn add(page: &mut Page, service: &Service) {
                 continue;
             };
             let sum = by_topic.entry(&topic.name).or_default();
-            *sum = sum.saturating_add(lag(committed.offset, state));
+            *sum = sum.saturating_add(lag(committed, state).unwrap_or(0));
         }
         by_topic.retain(|topic, _| shows_all || service.may_see(topic));
         by_topic.into_iter().map(|(topic, lag)| ([name.to_string(), topic.to_owned()], lag))

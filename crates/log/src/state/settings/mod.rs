@@ -1,0 +1,191 @@
+//! The settings of a topic: its fence, its mirror, and Kafka's topic settings, which the code calls configs.
+
+mod change;
+mod stored;
+mod table;
+#[cfg(test)]
+mod tests;
+mod value;
+
+pub use change::{ConfigChange, TopicChange};
+pub use table::{ConfigDefinition, ConfigKey, Support};
+pub use value::ValueType;
+
+use crate::state::refusal::{BadTopic, Refusal};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use stored::StoredSetting;
+use value::{items, list};
+
+/// The limit for the values of all configs of one topic. Only lists of throttled replicas can reach it.
+pub const CONFIG_BYTES_MAX: usize = 768;
+
+type Configs = BTreeMap<ConfigKey, String>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "Vec<StoredSetting>", into = "Vec<StoredSetting>")]
+pub struct Settings {
+    pub fence: Fence,
+    /// The source of the mirror that writes the topic. Empty if other programs write it.
+    pub mirror_of: String,
+    /// The configs that were set for this topic. All others have their defaults.
+    pub configs: Arc<Configs>,
+}
+
+/// Kafka's `cleanup.policy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CleanupPolicy {
+    /// The log does not compact yet: it keeps the older values of a key.
+    pub compacts: bool,
+    /// Whether the [`Retention`] applies.
+    pub deletes: bool,
+}
+
+/// What a topic demands of a new batch. `None` means that the topic sets no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct WriteLimits {
+    /// The size of the batch as it was sent: compressed, and with its header.
+    pub message_bytes_max: Option<usize>,
+    /// How far the timestamp of a record may be before or after the node's clock.
+    pub timestamp_before_ms_max: Option<i64>,
+    pub timestamp_after_ms_max: Option<i64>,
+}
+
+/// The fencing token of a topic. The fold refuses batches with an older token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Fence {
+    pub token: u64,
+    /// The fold also refuses batches without a token.
+    pub required: bool,
+}
+
+impl Fence {
+    /// Checks the token of a writer.
+    pub(crate) fn check(self, given: Option<u64>) -> Result<(), Refusal> {
+        let current = self.token;
+        if given.map_or(self.required, |token| token < current) {
+            return Err(Refusal::Fenced { given, current });
+        }
+        Ok(())
+    }
+}
+
+/// The leader trims each partition that exceeds one of these limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Retention {
+    /// Length of the frames of one partition. 0 means no limit.
+    pub bytes_max: u64,
+    /// Time since the append, in milliseconds. 0 means no limit.
+    pub age_ms_max: u64,
+}
+
+impl Retention {
+    pub fn keeps_all(self) -> bool {
+        self == Retention::default()
+    }
+}
+
+impl Settings {
+    /// The topic's own value, or the default.
+    fn value(&self, key: ConfigKey) -> &str {
+        self.configs.get(&key).map_or(key.definition().default, String::as_str)
+    }
+
+    /// The topic's own value, if it has one that is a valid `T`.
+    fn number<T: std::str::FromStr>(&self, key: ConfigKey) -> Option<T> {
+        self.configs.get(&key)?.parse().ok()
+    }
+
+    pub fn cleanup(&self) -> CleanupPolicy {
+        let has = |policy| items(self.value(ConfigKey::CleanupPolicy)).any(|item| item == policy);
+        CleanupPolicy { compacts: has("compact"), deletes: has("delete") }
+    }
+
+    /// The configured limits, whether or not the cleanup policy applies them.
+    pub fn retention(&self) -> Retention {
+        // A negative value means no limit. Kafka's limit of 0 becomes the smallest one that `Retention` can express.
+        let limit = |key| self.number::<u64>(key).map_or(0, |limit| limit.max(1));
+        Retention { bytes_max: limit(ConfigKey::RetentionBytes), age_ms_max: limit(ConfigKey::RetentionMs) }
+    }
+
+    /// The limits by which the leader trims.
+    pub fn limits(&self) -> Retention {
+        if self.cleanup().deletes { self.retention() } else { Retention::default() }
+    }
+
+    /// Whether Kafka's clients get the append time as the timestamp of a record. The other APIs give both times.
+    pub fn shows_append_time(&self) -> bool {
+        self.value(ConfigKey::TimestampType) == table::APPEND_TIME
+    }
+
+    pub fn write_limits(&self) -> WriteLimits {
+        let timestamp_limit = |key| self.number(key).filter(|_| !self.shows_append_time());
+        WriteLimits {
+            message_bytes_max: self.number(ConfigKey::MaxMessageBytes),
+            timestamp_before_ms_max: timestamp_limit(ConfigKey::TimestampBeforeMaxMs),
+            timestamp_after_ms_max: timestamp_limit(ConfigKey::TimestampAfterMaxMs),
+        }
+    }
+
+    pub(crate) fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
+        change.check()?;
+        let token = change.fencing_token.unwrap_or(self.fence.token);
+        if token < self.fence.token {
+            return Err(Refusal::Fenced { given: Some(token), current: self.fence.token });
+        }
+
+        let changed = Settings {
+            fence: Fence { token, required: change.token_required.unwrap_or(self.fence.required) },
+            mirror_of: change.mirror_of.unwrap_or_else(|| self.mirror_of.clone()),
+            configs: self.changed_configs(change.configs).into(),
+        };
+        check_config_bytes(changed.configs.values())?;
+        if let Some(min_ms) = changed.number(ConfigKey::MinCompactionLagMs)
+            && let Some(max_ms) = changed.number(ConfigKey::MaxCompactionLagMs)
+            && min_ms > max_ms
+        {
+            return Err(BadTopic::CompactionLag { min_ms, max_ms }.into());
+        }
+        Ok(changed)
+    }
+
+    fn changed_configs(&self, changes: BTreeMap<ConfigKey, ConfigChange>) -> Configs {
+        let mut configs = Configs::clone(&self.configs);
+        for (key, change) in changes {
+            let old_items = items(self.value(key));
+            match change {
+                ConfigChange::Set(value) => configs.insert(key, value),
+                ConfigChange::Reset => configs.remove(&key),
+                ConfigChange::Append(added) => configs.insert(key, list(old_items.chain(items(&added)))),
+                ConfigChange::Subtract(removed) => {
+                    let kept = old_items.filter(|old| items(&removed).all(|item| item != *old));
+                    configs.insert(key, list(kept))
+                }
+            };
+        }
+        configs
+    }
+
+    /// Checks a batch of this length against `max.message.bytes`.
+    pub(crate) fn check_batch(&self, bytes: usize) -> Result<(), Refusal> {
+        match self.number(ConfigKey::MaxMessageBytes) {
+            Some(max) if bytes > max => Err(Refusal::BatchTooLarge { bytes, max }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Either a mirror writes the topic or other programs do.
+    pub(crate) fn check_writer(&self, is_mirror: bool) -> Result<(), Refusal> {
+        match (is_mirror, self.mirror_of.is_empty()) {
+            (true, true) => Err(Refusal::NotMirrored),
+            (false, false) => Err(Refusal::Mirrored),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn check_config_bytes<'a>(values: impl Iterator<Item = &'a String>) -> Result<(), BadTopic> {
+    let bytes = values.map(String::len).sum();
+    if bytes > CONFIG_BYTES_MAX { Err(BadTopic::ConfigBytes { bytes, max: CONFIG_BYTES_MAX }) } else { Ok(()) }
+}

@@ -1,0 +1,171 @@
+//! The table of Kafka's topic settings, and what seedlog does with each.
+//!
+//! Source of the names, types, ranges and defaults: `LogConfig` of Apache Kafka 4.4.
+
+use super::value::ValueType::{self, *};
+use Support::*;
+use serde::{Deserialize, Serialize};
+
+/// What seedlog does with a setting. The texts give the reason.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Support {
+    Enforced,
+    /// Clients can set the value and read it back, but it has no effect.
+    Stored(&'static str),
+    /// Ignoring the setting would mislead, so only its default is accepted.
+    Refused(&'static str),
+    /// A number of replicas. It is stored if a majority of the voters satisfies it, and refused otherwise.
+    RefusedAboveMajority,
+}
+
+impl Support {
+    /// Why the setting has no effect. `None` if it is enforced.
+    pub fn reason(self) -> Option<&'static str> {
+        match self {
+            Enforced => None,
+            Stored(reason) | Refused(reason) => Some(reason),
+            RefusedAboveMajority => Some(SYNCS),
+        }
+    }
+}
+
+/// One row of the table.
+#[derive(Debug, Clone, Copy)]
+pub struct ConfigDefinition {
+    pub name: &'static str,
+    /// The broker setting in which Kafka keeps the default.
+    pub broker_name: Option<&'static str>,
+    pub support: Support,
+    pub value_type: ValueType,
+    /// Empty for a number without a fixed default, such as one that depends on the node.
+    pub default: &'static str,
+}
+
+macro_rules! table {
+    ($($key:ident = $name:literal $(/ $broker_name:literal)?: $support:expr, $value_type:expr, $default:expr;)*) => {
+        /// One of Kafka's topic settings. The log stores the number of the variant.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum ConfigKey {
+            $($key),*
+        }
+
+        impl ConfigKey {
+            pub const ALL: &[ConfigKey] = &[$(ConfigKey::$key),*];
+
+            pub fn named(name: &str) -> Option<ConfigKey> {
+                match name {
+                    $($name => Some(ConfigKey::$key),)*
+                    _ => None,
+                }
+            }
+
+            pub fn definition(self) -> ConfigDefinition {
+                match self {
+                    $(ConfigKey::$key => ConfigDefinition {
+                        name: $name,
+                        broker_name: None $(.or(Some($broker_name)))?,
+                        support: $support,
+                        value_type: $value_type,
+                        default: $default,
+                    }),*
+                }
+            }
+        }
+    };
+}
+
+pub(super) const APPEND_TIME: &str = "LogAppendTime";
+const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
+const UNLIMITED: &str = "9223372036854775807";
+
+const COMPACTION: &str = "seedlog does not compact topics yet";
+const COMPRESSION: &str = "a batch is stored as its producer compressed it";
+const DECOMPRESSION: &str = "the node's batch-bytes-max limits the decompressed size";
+const ELECTIONS: &str = "only a node with all acknowledged records can become the leader";
+const FILES: &str = "all topics share the node's segment files";
+const SHARE_GROUPS: &str = "seedlog has no share groups";
+const SYNCS: &str = "a majority of the voters syncs each record before it is acknowledged";
+const THROTTLES: &str = "partitions are never reassigned";
+const TIERS: &str = "seedlog has no tiered storage";
+
+// Each row is `key = topic setting / broker setting: support, type, default`. A new row goes to the end.
+table! {
+    CleanupPolicy = "cleanup.policy" / "log.cleanup.policy":
+        Enforced, ListOf(&["compact", "delete"]), "delete";
+    RetentionMs = "retention.ms" / "log.retention.ms":
+        Enforced, Long(-1), "-1";
+    RetentionBytes = "retention.bytes" / "log.retention.bytes":
+        Enforced, Long(i64::MIN), "-1";
+    MaxMessageBytes = "max.message.bytes" / "message.max.bytes":
+        Enforced, Int(0, i32::MAX), "";
+    TimestampType = "message.timestamp.type" / "log.message.timestamp.type":
+        Enforced, OneOf(&["CreateTime", APPEND_TIME]), "CreateTime";
+    TimestampBeforeMaxMs = "message.timestamp.before.max.ms" / "log.message.timestamp.before.max.ms":
+        Enforced, Long(0), UNLIMITED;
+    TimestampAfterMaxMs = "message.timestamp.after.max.ms" / "log.message.timestamp.after.max.ms":
+        Enforced, Long(0), UNLIMITED;
+
+    UncleanLeaderElection = "unclean.leader.election.enable" / "unclean.leader.election.enable":
+        Refused(ELECTIONS), Boolean, "false";
+    RemoteStorage = "remote.storage.enable":
+        Refused(TIERS), Boolean, "false";
+    MaxDecompressedBytes = "max.decompressed.message.bytes" / "max.decompressed.message.bytes":
+        Refused(DECOMPRESSION), Int(1, i32::MAX - 8), "2147483639";
+    MinInSyncReplicas = "min.insync.replicas" / "min.insync.replicas":
+        RefusedAboveMajority, Int(1, i32::MAX), "";
+
+    FlushMessages = "flush.messages" / "log.flush.interval.messages":
+        Stored(SYNCS), Long(1), "1";
+    FlushMs = "flush.ms" / "log.flush.interval.ms":
+        Stored(SYNCS), Long(0), UNLIMITED;
+    CompressionType = "compression.type" / "compression.type":
+        Stored(COMPRESSION), OneOf(CODECS), "producer";
+    GzipLevel = "compression.gzip.level" / "compression.gzip.level":
+        Stored(COMPRESSION), IntOrMinusOne(1, 9), "-1";
+    Lz4Level = "compression.lz4.level" / "compression.lz4.level":
+        Stored(COMPRESSION), Int(1, 17), "9";
+    ZstdLevel = "compression.zstd.level" / "compression.zstd.level":
+        Stored(COMPRESSION), Int(-131_072, 22), "3";
+    DeleteRetentionMs = "delete.retention.ms" / "log.cleaner.delete.retention.ms":
+        Stored(COMPACTION), Long(0), "86400000";
+    MinCompactionLagMs = "min.compaction.lag.ms" / "log.cleaner.min.compaction.lag.ms":
+        Stored(COMPACTION), Long(0), "0";
+    MaxCompactionLagMs = "max.compaction.lag.ms" / "log.cleaner.max.compaction.lag.ms":
+        Stored(COMPACTION), Long(1), UNLIMITED;
+    MinCleanableDirtyRatio = "min.cleanable.dirty.ratio" / "log.cleaner.min.cleanable.ratio":
+        Stored(COMPACTION), Ratio, "0.5";
+    SegmentBytes = "segment.bytes" / "log.segment.bytes":
+        Stored(FILES), Int(1 << 20, i32::MAX), "1073741824";
+    SegmentMs = "segment.ms" / "log.roll.ms":
+        Stored(FILES), Long(1), "604800000";
+    SegmentJitterMs = "segment.jitter.ms" / "log.roll.jitter.ms":
+        Stored(FILES), Long(0), "0";
+    SegmentIndexBytes = "segment.index.bytes" / "log.index.size.max.bytes":
+        Stored(FILES), Int(4, i32::MAX), "10485760";
+    InternalSegmentBytes = "internal.segment.bytes":
+        Stored(FILES), Int(i32::MIN, i32::MAX), "";
+    IndexIntervalBytes = "index.interval.bytes" / "log.index.interval.bytes":
+        Stored(FILES), Int(0, i32::MAX), "4096";
+    FileDeleteDelayMs = "file.delete.delay.ms" / "log.segment.delete.delay.ms":
+        Stored(FILES), Long(0), "60000";
+    Preallocate = "preallocate" / "log.preallocate":
+        Stored(FILES), Boolean, "false";
+    ThrottledLeaders = "leader.replication.throttled.replicas":
+        Stored(THROTTLES), Replicas, "";
+    ThrottledFollowers = "follower.replication.throttled.replicas":
+        Stored(THROTTLES), Replicas, "";
+    LocalRetentionMs = "local.retention.ms" / "log.local.retention.ms":
+        Stored(TIERS), Long(-2), "-2";
+    LocalRetentionBytes = "local.retention.bytes" / "log.local.retention.bytes":
+        Stored(TIERS), Long(-2), "-2";
+    RemoteCopyLagMs = "remote.copy.lag.ms" / "log.remote.copy.lag.ms":
+        Stored(TIERS), Long(-1), "0";
+    RemoteCopyLagBytes = "remote.copy.lag.bytes" / "log.remote.copy.lag.bytes":
+        Stored(TIERS), Long(-1), "-1";
+    RemoteCopyDisable = "remote.log.copy.disable":
+        Stored(TIERS), Boolean, "false";
+    RemoteDeleteOnDisable = "remote.log.delete.on.disable":
+        Stored(TIERS), Boolean, "false";
+    DeadLetterQueue = "errors.deadletterqueue.group.enable":
+        Stored(SHARE_GROUPS), Boolean, "false";
+}

@@ -1,0 +1,84 @@
+//! AlterConfigs and IncrementalAlterConfigs. The changes of one topic apply together or not at all.
+
+use super::describe_configs::result;
+use super::duplicates::Duplicates;
+use super::error::KafkaError;
+use super::handler::Handler;
+use super::topics;
+use crate::topic_configs::key_named;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{
+    AlterConfigsRequest, AlterConfigsResponse, ByResource, Config, ConfigChange, IncrementalAlterConfigsRequest,
+    Resource,
+};
+use seedlog_log::{self as log, ConfigKey, TopicChange};
+
+/// The settings that the request does not name return to their defaults.
+pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterConfigsResponse {
+    let set = |Config { name, value }| ConfigChange { name, operation: ConfigChange::SET, value };
+    let resources = request.resources.into_iter().map(|ByResource { resource, configs }| ByResource {
+        resource,
+        configs: configs.into_iter().map(set).collect(),
+    });
+    let request =
+        IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only: request.validate_only };
+    let resets = ConfigKey::ALL.iter().map(|key| (*key, log::ConfigChange::Reset)).collect();
+    alter(handler, request, TopicChange { configs: resets, ..TopicChange::default() }).await
+}
+
+pub async fn change(handler: &Handler, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
+    alter(handler, request, TopicChange::default()).await
+}
+
+/// `base` applies to the settings that the request does not name.
+async fn alter(handler: &Handler, request: IncrementalAlterConfigsRequest, base: TopicChange) -> AlterConfigsResponse {
+    let duplicates = Duplicates::among(request.resources.iter().map(|it| (it.resource.kind, &it.resource.name)));
+    let mut response = AlterConfigsResponse::default();
+    for ByResource { resource, configs } in &request.resources {
+        let altered = async {
+            duplicates.check((resource.kind, &resource.name), "resource")?;
+            if resource.kind != Resource::TOPIC || resource.name.is_empty() {
+                let what = "only the settings of a named topic can change: a node has its settings from its flags";
+                return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+            }
+            topics::set(handler, &resource.name, request.validate_only, |_| {
+                topic_change(handler, base.clone(), configs)
+            })
+            .await
+        };
+        let error = altered.await.err().map(KafkaError::of_controller);
+        response.resources.push(result(handler, resource.clone(), error));
+    }
+    response
+}
+
+fn topic_change(
+    handler: &Handler,
+    mut change: TopicChange,
+    configs: &[ConfigChange],
+) -> Result<TopicChange, KafkaError> {
+    let duplicates = Duplicates::among(configs.iter().map(|config| &config.name));
+    for config in configs {
+        duplicates.check(&config.name, "setting")?;
+        let operation = operation(config)?;
+        // MirrorMaker resets all settings of its source, also those that newer versions of Kafka have dropped.
+        if operation == log::ConfigChange::Reset && ConfigKey::named(&config.name).is_none() {
+            continue;
+        }
+        let key = key_named(&config.name)?;
+        change.configs.insert(key, handler.service.check_config(key, operation)?);
+    }
+    Ok(change)
+}
+
+fn operation(ConfigChange { name, operation, value }: &ConfigChange) -> Result<log::ConfigChange, KafkaError> {
+    let invalid = |what| KafkaError::new(ErrorCode::INVALID_REQUEST, what);
+    let value = || value.clone().ok_or_else(|| invalid(format!("the value of {name:.64} is null")));
+    match *operation {
+        ConfigChange::SET => value().map(log::ConfigChange::Set),
+        ConfigChange::DELETE => Ok(log::ConfigChange::Reset),
+        ConfigChange::APPEND => value().map(log::ConfigChange::Append),
+        ConfigChange::SUBTRACT => value().map(log::ConfigChange::Subtract),
+        other => Err(invalid(format!("the operation for {name:.64} is {other}, expected 0 to 3"))),
+    }
+}

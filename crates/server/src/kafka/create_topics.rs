@@ -1,0 +1,120 @@
+//! CreateTopics and CreatePartitions. Each topic waits for its commit, whatever the timeout of the request.
+
+use super::describe_configs::{self, CONFIG_BYTES};
+use super::duplicates::{Duplicates, distinct};
+use super::error::KafkaError;
+use super::handler::Handler;
+use super::topic_id::uuid;
+use super::topics;
+use crate::topic_configs::key_named;
+use seedlog_api::ApiError;
+use seedlog_auth::Action;
+use seedlog_kafka::messages::{
+    Config, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    CreatedConfig, CreatedTopic, DescribedConfig, NewPartitions, NewTopic, TopicResult,
+};
+use seedlog_kafka::{ErrorCode, NO_UUID};
+use seedlog_log::{ConfigChange, TopicChange, TopicInfo};
+use seedlog_raft::Topic;
+
+pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> CreateTopicsResponse {
+    let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));
+    let mut response = CreateTopicsResponse::default();
+    for topic in distinct(&request.topics, |topic| &topic.name) {
+        let created = async {
+            duplicates.check(&topic.name, "topic")?;
+            create_one(handler, topic, request.validate_only).await
+        };
+        let result = created.await.unwrap_or_else(|error| {
+            let (error, error_message) = handler.report(Some(error.of_controller()));
+            CreatedTopic { name: topic.name.clone(), error, error_message, ..CreatedTopic::default() }
+        });
+        handler.count(result.configs.as_ref().map_or(0, Vec::len) * CONFIG_BYTES).await;
+        response.topics.push(result);
+    }
+    response
+}
+
+async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) -> Result<CreatedTopic, KafkaError> {
+    let opened = handler.open(Some(Action::Admin), &topic.name).await?;
+    handler.confirm().await?;
+    // Applications create their topics at each start, and ignore only this error.
+    if opened.local(None).is_some() {
+        return Err(ApiError::TopicExists { name: topic.name.clone() }.into());
+    }
+
+    let change = initial_settings(handler, topic)?;
+    if validate_only {
+        return Ok(CreatedTopic { id: NO_UUID, ..created(handler, opened.dry_run(None, change)?) });
+    }
+    Ok(created(handler, opened.create(change).await?))
+}
+
+fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, KafkaError> {
+    let service = &handler.service;
+    if !topic.assignments.is_empty() && (topic.partitions != -1 || topic.replication_factor != -1) {
+        let what = "with assigned replicas, the number of partitions and the replication factor must be -1";
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+    }
+    check_unassigned(&topic.assignments)?;
+    let factor = topic.replication_factor;
+    let voters = service.voters();
+    if factor != -1 && !(1..=voters as i16).contains(&factor) {
+        let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
+        return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
+    }
+
+    let default = service.kafka_partitions().cast_signed();
+    let mut change = growth(0, if topic.partitions == -1 { default } else { topic.partitions })?;
+    for Config { name, value } in &topic.configs {
+        let key = key_named(name)?;
+        let value =
+            value.clone().ok_or_else(|| ApiError::InvalidConfig { what: format!("the value of {name} is null") })?;
+        change.configs.insert(key, service.check_config(key, ConfigChange::Set(value))?);
+    }
+    Ok(change)
+}
+
+fn created(handler: &Handler, info: TopicInfo) -> CreatedTopic {
+    let service = &handler.service;
+    let shortened = |DescribedConfig { config, source, .. }| CreatedConfig { config, source, ..Default::default() };
+    CreatedTopic {
+        name: info.name,
+        id: uuid(service, info.id),
+        partitions: info.partitions.len() as i32,
+        replication_factor: service.voters() as i16,
+        configs: Some(describe_configs::of_topic(service, &info.settings).into_iter().map(shortened).collect()),
+        ..CreatedTopic::default()
+    }
+}
+
+pub async fn create_partitions(handler: &Handler, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
+    let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));
+    let mut response = CreatePartitionsResponse::default();
+    for NewPartitions { name, count, assignments } in distinct(&request.topics, |topic| &topic.name) {
+        let change = |topic: &Topic| {
+            check_unassigned(assignments.as_deref().unwrap_or_default())?;
+            growth(topic.partitions(), *count)
+        };
+        let grown = async {
+            duplicates.check(name, "topic")?;
+            topics::set(handler, name, request.validate_only, change).await
+        };
+        let (error, error_message) = handler.report(grown.await.err().map(KafkaError::of_controller));
+        response.topics.push(TopicResult { name: name.clone(), error, error_message });
+    }
+    response
+}
+
+fn growth(existing: u32, wanted: i32) -> Result<TopicChange, KafkaError> {
+    if wanted <= existing.cast_signed() {
+        let what = format!("the number of partitions is {wanted}, expected more than {existing}");
+        return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, what));
+    }
+    Ok(TopicChange { partitions: Some(wanted.cast_unsigned()), ..TopicChange::default() })
+}
+
+fn check_unassigned<T>(assignments: &[T]) -> Result<(), KafkaError> {
+    let what = "replicas cannot be assigned, because each node has all partitions";
+    if assignments.is_empty() { Ok(()) } else { Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, what)) }
+}

@@ -1,0 +1,87 @@
+//! OffsetDelete (KIP-496): removes a group's offsets of topics that none of its members subscribes to.
+
+use super::error::KafkaError;
+use super::handler::Handler;
+use seedlog_auth::Action;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::consumer::{self, Subscription};
+use seedlog_kafka::messages::{ByTopic, CommitResult, OffsetDeleteRequest, OffsetDeleteResponse};
+use seedlog_log::{BadGroup, Committer, Generation, PartitionId};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub async fn delete(handler: &Handler, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    match delete_offsets(handler, request).await {
+        Ok(topics) => OffsetDeleteResponse { topics, ..Default::default() },
+        Err(error) => OffsetDeleteResponse { error: handler.code(error.of_coordinator()), ..Default::default() },
+    }
+}
+
+async fn delete_offsets(
+    handler: &Handler,
+    request: OffsetDeleteRequest,
+) -> Result<Vec<ByTopic<CommitResult>>, KafkaError> {
+    let group = handler.open_group(&[Action::Admin], &request.group).await?;
+    let generation = super::groups::generation(handler, &request.group).await?;
+    let generation = generation.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
+    let subscribed = subscribed_topics(&generation, &request.topics)?;
+
+    let mut removals = BTreeMap::new();
+    let mut results = Vec::new();
+    for ByTopic { name, partitions: numbers } in &request.topics {
+        let mut partitions = Vec::new();
+        for &partition in numbers {
+            let error = match removable(handler, name, partition, &subscribed).await {
+                Ok(id) => {
+                    removals.insert(id, None);
+                    ErrorCode::NONE
+                }
+                Err(error) => handler.code(error),
+            };
+            partitions.push(CommitResult { partition, error });
+        }
+        results.push(ByTopic { name: name.clone(), partitions });
+    }
+
+    if !removals.is_empty() {
+        let removed = group.commit(Committer::Admin { generation: generation.number }, removals).await;
+        // After a rebalance the subscriptions may differ, so the client must send its request again.
+        removed.map_err(|error| {
+            KafkaError::of_group(&handler.service, error, &request.group)
+                .replacing(ErrorCode::ILLEGAL_GENERATION, ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        })?;
+        tracing::info!(group = request.group, "a client has deleted offsets of a group");
+    }
+    Ok(results)
+}
+
+async fn removable(
+    handler: &Handler,
+    topic: &str,
+    number: i32,
+    subscribed: &BTreeSet<&str>,
+) -> Result<PartitionId, KafkaError> {
+    let target = handler.partition(Some(Action::Consume), topic, number).await?;
+    if subscribed.contains(topic) {
+        return Err(KafkaError::new(
+            ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+            "a member of the group subscribes to the topic",
+        ));
+    }
+    Ok(target.partition.id())
+}
+
+/// Those of the `asked` topics that a member subscribes to. A subscription that does not decode may include any topic.
+fn subscribed_topics<'a>(generation: &Generation, asked: &'a [ByTopic<i32>]) -> Result<BTreeSet<&'a str>, KafkaError> {
+    let members = generation.members.len();
+    if members > 0 && generation.protocol_type != consumer::PROTOCOL_TYPE {
+        return Err(KafkaError::new(ErrorCode::NON_EMPTY_GROUP, BadGroup::HasMembers { members }));
+    }
+
+    let asked: BTreeSet<&str> = asked.iter().map(|topic| &*topic.name).collect();
+    let mut subscribed = BTreeSet::new();
+    for member in &generation.members {
+        let Some(subscription) = consumer::decode::<Subscription>(&member.subscription) else { return Ok(asked) };
+        subscribed.extend(subscription.topics.iter().filter_map(|topic| asked.get(topic.as_str())));
+    }
+    Ok(subscribed)
+}

@@ -1,0 +1,55 @@
+//! ApiVersions, and the error for a request whose API or version the node lacks.
+
+use super::error::KafkaError;
+use super::frame::invalid;
+use super::handler::Handler;
+use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
+use seedlog_kafka::{Api, ErrorCode, RequestHeader};
+use std::io;
+
+/// From this version on, a client names its library (KIP-511).
+const SOFTWARE_FROM_VERSION: i16 = 3;
+
+/// The name and version of the client's library, once it has sent them.
+#[derive(Default)]
+pub struct Software(Option<String>);
+
+pub fn api_versions(handler: &Handler, request: ApiVersionsRequest, software: &mut Software) -> ApiVersionsResponse {
+    if handler.version >= SOFTWARE_FROM_VERSION {
+        let ApiVersionsRequest { software_name, software_version } = request;
+        if !is_valid_name(&software_name) || !is_valid_name(&software_version) {
+            let error = KafkaError::new(ErrorCode::INVALID_REQUEST, "the client's software name or version is invalid");
+            return ApiVersionsResponse { error: handler.code(error), ..ApiVersionsResponse::default() };
+        }
+        software.0 = Some(format!("{software_name:.64} {software_version:.64}"));
+    }
+    supported(ErrorCode::NONE)
+}
+
+pub fn supported(error: ErrorCode) -> ApiVersionsResponse {
+    let of = |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
+    ApiVersionsResponse { error, apis: Api::ALL.iter().map(of).collect(), throttle_time_ms: 0 }
+}
+
+/// Letters and digits, with dots and hyphens between them.
+fn is_valid_name(name: &str) -> bool {
+    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+    name.starts_with(is_alphanumeric)
+        && name.ends_with(is_alphanumeric)
+        && name.chars().all(|c| is_alphanumeric(c) || c == '.' || c == '-')
+}
+
+/// The protocol has no response for such a request, so only the node's log can tell an operator about it.
+pub fn unsupported(header: &RequestHeader, software: &Software) -> io::Error {
+    let RequestHeader { api_key, version, .. } = *header;
+    let request = match Api::with_key(api_key) {
+        Some(api) => {
+            let (min, max) = api.versions().into_inner();
+            format!("version {version} of {api:?}; this node supports versions {min} to {max}")
+        }
+        None => format!("version {version} of the API {api_key}, which this node does not support"),
+    };
+    let client_id = format!("{:.64}", header.client_id.as_deref().unwrap_or_default());
+    let software = software.0.as_ref().map(|software| format!(" ({software})")).unwrap_or_default();
+    invalid(format!("the client {client_id:?}{software} sent {request}"))
+}

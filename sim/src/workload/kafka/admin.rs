@@ -1,0 +1,181 @@
+//! An administrator who changes a topic's settings and a group's offsets at one node, and checks the effect at another.
+
+use super::*;
+use seedlog_client::Conditions;
+use seedlog_client::kafka::messages::{
+    ByResource, ConfigChange, ConfigQuery, DescribeConfigsRequest, DescribedConfig, EARLIEST,
+    IncrementalAlterConfigsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetToCommit,
+    Resource,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+const MESSAGE_BYTES: &str = "max.message.bytes";
+/// No other client changes these settings. Each accepts the numbers from [`VALUE_MIN`] on.
+const SETTINGS: [&str; 3] = [MESSAGE_BYTES, "segment.bytes", "delete.retention.ms"];
+/// As a value of `max.message.bytes`, this refuses no batch of another client.
+const VALUE_MIN: i64 = 8 << 20;
+/// Above the record limit of a simulated node, and below its batch limit.
+const LARGE_RECORD_BYTES: usize = 17 << 10;
+
+/// What a setting or a committed offset may be. `None` means that it is not set.
+#[derive(Debug, Default)]
+struct Register {
+    acknowledged: Option<i64>,
+    /// A change with an unknown outcome may take effect at any later time.
+    in_doubt: BTreeSet<Option<i64>>,
+}
+
+impl Register {
+    fn note(&mut self, value: Option<i64>, is_acknowledged: bool) {
+        if is_acknowledged {
+            self.acknowledged = value;
+        } else {
+            self.in_doubt.insert(value);
+        }
+    }
+
+    fn allows(&self, value: Option<i64>) -> bool {
+        self.acknowledged == value || self.in_doubt.contains(&value)
+    }
+}
+
+struct Admin {
+    maker: Maker,
+    session: Session,
+    settings: BTreeMap<&'static str, Register>,
+    group: String,
+    offset: Register,
+}
+
+pub async fn work(maker: Maker) {
+    let mut admin = Admin {
+        session: Session::new(&maker),
+        settings: SETTINGS.map(|name| (name, Register::default())).into(),
+        group: format!("admin-{}", maker.client),
+        offset: Register::default(),
+        maker,
+    };
+    while !admin.maker.is_over() {
+        if admin.maker.rng.random_bool(0.7) {
+            admin.change_setting().await;
+            admin.session.move_on();
+            admin.check_large_record().await;
+            admin.check_settings().await;
+        } else {
+            admin.change_offset().await;
+            admin.session.move_on();
+            admin.check_offset().await;
+        }
+        madsim::time::sleep(pause(400, &mut admin.maker.rng)).await;
+    }
+}
+
+impl Admin {
+    fn resource(&self) -> Resource {
+        Resource { kind: Resource::TOPIC, name: self.maker.place.topic.to_owned() }
+    }
+
+    fn complain(&self, what: String) {
+        let Maker { client, place, world, .. } = &self.maker;
+        world.complain("kafka", format!("client {client}, which administers {place}, {what}"));
+    }
+
+    /// `error` is `None` if there was no response.
+    fn succeeded(&self, request: &str, error: Option<ErrorCode>) -> bool {
+        if let Some(error) = error.filter(|error| *error != ErrorCode::NONE) {
+            expect_retriable(&self.maker, request, error);
+        }
+        error == Some(ErrorCode::NONE)
+    }
+
+    async fn change_setting(&mut self) {
+        let rng = &mut self.maker.rng;
+        let name = SETTINGS[rng.random_range(0..SETTINGS.len())];
+        let value = rng.random_bool(0.6).then(|| rng.random_range(VALUE_MIN..2 * VALUE_MIN));
+        let change = ConfigChange {
+            name: name.to_owned(),
+            operation: if value.is_some() { ConfigChange::SET } else { ConfigChange::DELETE },
+            value: value.map(|value| value.to_string()),
+        };
+        let resources = vec![ByResource { resource: self.resource(), configs: vec![change] }];
+        let response = self.session.call(IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
+
+        let is_acknowledged = self.succeeded("IncrementalAlterConfigs", response.map(|it| it.resources[0].error));
+        self.settings.entry(name).or_default().note(value, is_acknowledged);
+    }
+
+    async fn check_settings(&mut self) {
+        let resources =
+            vec![ConfigQuery { resource: self.resource(), names: Some(SETTINGS.map(str::to_owned).into()) }];
+        let request = DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() };
+        let Some(described) = self.session.call(request).await.and_then(|mut it| it.resources.pop()) else { return };
+        if !self.succeeded("DescribeConfigs", Some(described.result.error)) {
+            return;
+        }
+
+        for (name, register) in &self.settings {
+            let own =
+                described.configs.iter().find(|it| it.config.name == *name && it.source == DescribedConfig::OF_TOPIC);
+            let value = own.and_then(|own| own.config.value.as_ref()?.parse().ok());
+            if !register.allows(value) {
+                self.complain(format!("reads {value:?} for {name}, which is {register:?}"));
+            }
+        }
+        self.maker.world.fired("kafka_settings_read_back");
+    }
+
+    /// Once `max.message.bytes` is raised, no node may refuse a large record for its size. The write expects an offset
+    /// that the log never reaches, so it appends nothing.
+    async fn check_large_record(&mut self) {
+        if self.settings[MESSAGE_BYTES].allows(None) {
+            return;
+        }
+        let options = Options { compression: Compression::Lz4, response_timeout: PATIENCE, ..Options::default() };
+        let client = bound(client_with(self.maker.plan.site, self.session.caller.node(), options), self.maker.place);
+        let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };
+        let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
+        if let Err(Error::Server(refusal)) = client.produce_if(vec![record], &conditions).await
+            && refusal.is_caused_by_the_records()
+        {
+            self.complain(format!("has raised {MESSAGE_BYTES}, and is told: {refusal}"));
+        }
+    }
+
+    async fn change_offset(&mut self) {
+        let place = self.maker.place;
+        let partition = place.partition.cast_signed();
+        let group = self.group.clone();
+        let offset = [None, Some(EARLIEST), Some(0)][self.maker.rng.random_range(0..3)];
+        let error = match offset {
+            Some(offset) => {
+                let topics = by_topic(place, vec![OffsetToCommit { partition, offset, ..Default::default() }]);
+                let response = self.session.call(OffsetCommitRequest { group, topics, ..Default::default() }).await;
+                response.map(|response| response.topics[0].partitions[0].error)
+            }
+            None => {
+                let response =
+                    self.session.call(OffsetDeleteRequest { group, topics: by_topic(place, vec![partition]) }).await;
+                response.map(|response| match response.error {
+                    ErrorCode::NONE => response.topics[0].partitions[0].error,
+                    // The first commit creates the group.
+                    ErrorCode::GROUP_ID_NOT_FOUND if self.offset.acknowledged.is_none() => ErrorCode::NONE,
+                    error => error,
+                })
+            }
+        };
+        let is_acknowledged = self.succeeded("a change of an offset", error);
+        self.offset.note(offset, is_acknowledged);
+    }
+
+    async fn check_offset(&mut self) {
+        let place = self.maker.place;
+        let topics = Some(by_topic(place, vec![place.partition.cast_signed()]));
+        let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let Some(response) = self.session.call(request).await else { return };
+        let found = &response.topics[0].partitions[0];
+        let offset = Some(found.offset).filter(|offset| *offset != -1);
+        if self.succeeded("OffsetFetch", Some(found.error)) && !self.offset.allows(offset) {
+            self.complain(format!("reads the offset {offset:?}, which is {:?}", self.offset));
+        }
+    }
+}
