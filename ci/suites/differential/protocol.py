@@ -1,0 +1,98 @@
+"""Raw requests and responses as dictionaries. kafka-python encodes them according to Kafka's own schemas."""
+
+import select
+import socket
+
+from kafka.protocol import admin, consumer, metadata, producer, sasl
+from kafka.protocol.api_key import ApiKey
+
+from fixtures import Node
+
+TIMEOUT_MS = 60_000
+CORRELATION_ID = 7
+
+# Takes the place of the response if the broker closes the connection instead of answering.
+DISCONNECTED = "disconnected"
+
+MESSAGE_CLASSES = {
+    name: getattr(module, name) for module in (admin, consumer, metadata, producer, sasl) for name in module.__all__
+}
+
+
+def build(struct_class, fields: dict):
+    """Converts nested dictionaries to a message. Omitted fields have the defaults of the schema."""
+    values = {}
+    for name, value in fields.items():
+        field = struct_class.fields[name]
+        if field.is_struct_array() and value is not None:
+            value = [build(field.data_class, element) for element in value]
+        values[name] = value
+    return struct_class(**values)
+
+
+class Exchange:
+    """A request that has been sent on a connection of its own. Fields that its version lacks are not sent."""
+
+    def __init__(self, node: Node, api: str, version: int, fields: dict):
+        request_class = MESSAGE_CLASSES[f"{api}Request"]
+        self.response_class = MESSAGE_CLASSES[f"{api}Response"]
+
+        # A broker answers an ApiVersions request of an unknown version in version 0.
+        self.response_version = version if version <= request_class.max_version else 0
+
+        if "timeout_ms" in request_class.fields:
+            fields = {"timeout_ms": TIMEOUT_MS} | fields
+
+        request = build(request_class, fields)
+        request.API_VERSION = min(version, request_class.max_version)
+        request.with_header(correlation_id=CORRELATION_ID, client_id="differential")
+        request.header.request_api_version = version
+
+        self.connection = socket.create_connection(("127.0.0.1", node.port), timeout=TIMEOUT_MS / 1000)
+        self.connection.sendall(request.encode(header=True, framed=True))
+
+    def is_answered(self) -> bool:
+        readable, _, _ = select.select([self.connection], [], [], 0)
+        return bool(readable)
+
+    def response(self) -> dict | str:
+        """Waits for the response, and closes the connection."""
+        frame = self._read_frame()
+        if not frame:
+            return DISCONNECTED
+
+        # Use the generic decoder: that of ApiVersionsResponse assumes version 0 whenever there is an error.
+        decode = super(self.response_class, self.response_class).decode
+        response = decode(frame, version=self.response_version, header=True)
+        assert response.header.correlation_id == CORRELATION_ID
+        assert len(response.encode(header=True)) == len(frame), f"the {response.name} has surplus bytes"
+        return response.to_dict(json=False)
+
+    def _read_frame(self) -> bytes:
+        with self.connection, self.connection.makefile("rb") as stream:
+            try:
+                return stream.read(int.from_bytes(stream.read(4)))
+            except ConnectionResetError:
+                return b""
+
+
+def error_codes(value) -> set[int]:
+    """All error codes other than 0 in a response."""
+    if isinstance(value, dict):
+        return ({value.get("error_code", 0)} - {0}) | error_codes(list(value.values()))
+    if isinstance(value, list):
+        return set().union(*map(error_codes, value))
+    return set()
+
+
+def succeeded(response: dict | str) -> bool:
+    return response != DISCONNECTED and not error_codes(response)
+
+
+def version_ranges(response: dict) -> dict[str, range]:
+    """The versions of each API in an ApiVersions response."""
+    names = {key.value: key.name for key in ApiKey}
+    return {
+        names.get(api["api_key"], f"API {api['api_key']}"): range(api["min_version"], api["max_version"] + 1)
+        for api in response["api_keys"]
+    }
