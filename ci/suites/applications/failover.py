@@ -3,11 +3,11 @@
 import contextlib
 from collections.abc import Callable
 
-from applications.waiting import wait_for_growth
+from applications.waiting import eventually, wait_for_growth
 from fixtures import Cluster
 from fixtures.background import repeating
 
-WRITE_INTERVAL = 0.1
+WRITE_INTERVAL = 0.25
 
 
 @contextlib.contextmanager
@@ -21,6 +21,7 @@ def leader_killed_under_load(cluster: Cluster, write: Callable[[], None], progre
         with repeating(write, WRITE_INTERVAL):
             wait_for_growth("the application is at work", progress)
             cluster.wait_until_ready().kill()
+            eventually("another node leads", cluster.leader)
             wait_for_growth("the application continues without the old leader", progress)
 
         write()

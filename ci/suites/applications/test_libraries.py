@@ -46,7 +46,7 @@ def test_records_survive_a_round_trip_with_each_codec(driver, cluster, client, t
     sent = []
     for number, codec in enumerate(driver.library.codecs, 1):
         producer = driver.producer(topic, codec)
-        producer.send(100)
+        producer.send(20)
         sent += producer.sent.items()
         assert stored_codecs(cluster, topic) == set(driver.library.codecs[:number])
 

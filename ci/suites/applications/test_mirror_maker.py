@@ -7,7 +7,7 @@ import pytest
 
 from applications.failover import leader_killed_under_load
 from applications.reference_client import Record, ReferenceClient
-from applications.waiting import eventually_equal
+from applications.waiting import eventually, eventually_equal
 from fixtures import KafkaCluster
 from fixtures.java import class_path, java_command
 
@@ -68,6 +68,9 @@ def test_a_migration_from_kafka_survives_a_killed_leader(kafka, source, cluster,
         for topic in TOPICS:
             source.send(topic, f"key-{number % 100}", value, headers={"number": str(number)})
 
+    def progress():
+        return len(client.records_so_far("old.orders"))
+
     for topic, settings in TOPICS.items():
         source.create_topic(topic, settings=settings)
     for _ in range(2000):
@@ -78,8 +81,9 @@ def test_a_migration_from_kafka_survives_a_killed_leader(kafka, source, cluster,
     file = tmp_path / "mirror-maker.properties"
     file.write_text(SETTINGS.format(source=kafka.brokers, target=cluster.brokers))
     start("mirror-maker", java_command(class_path("mirror"), "org.apache.kafka.connect.mirror.MirrorMaker", file))
+    eventually("MirrorMaker has started", progress)
 
-    with leader_killed_under_load(cluster, write, lambda: len(client.records_so_far("old.orders"))):
+    with leader_killed_under_load(cluster, write, progress):
         source.flush()
         source.commit("billing", "orders", source.end_offsets("orders"))
 

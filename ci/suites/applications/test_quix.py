@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from applications.failover import leader_killed_under_load
+from applications.waiting import eventually
 from applications.workloads import WindowedCount, WordCount, check_all, write_all
 from fixtures import ROOT, run
 
@@ -19,6 +20,7 @@ def test_results_are_exact_after_a_killed_leader_and_a_restart_with_empty_state(
 
     write_all(workloads, rounds=200)
     first = start("quix", [*command, tmp_path / "first"])
+    eventually("the application has started", progress)
 
     with leader_killed_under_load(cluster, lambda: write_all(workloads), progress):
         check_all(workloads)

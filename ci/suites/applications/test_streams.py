@@ -20,6 +20,7 @@ def test_results_are_exact_after_a_killed_leader_and_a_restart_with_empty_state(
 
     write_all(workloads, rounds=200)
     first = start("streams", [*command, tmp_path / "first"])
+    eventually("the application has started", progress)
 
     with leader_killed_under_load(cluster, lambda: write_all(workloads), progress):
         check_all(workloads)

@@ -8,7 +8,7 @@ PATIENCE = 300
 
 
 def eventually(what: str, condition: Callable[[], object]):
-    return until(what, condition, PATIENCE, interval=0.25)
+    return until(what, condition, PATIENCE, interval=0.5)
 
 
 def eventually_equal(what: str, actual: Callable[[], object], expected: object) -> None:

@@ -141,6 +141,9 @@ def write_all(workloads: list[Workload], rounds: int = 1) -> None:
         for workload in workloads:
             workload.write()
 
+    # Waiting for acknowledgements keeps a slow machine from falling further and further behind.
+    workloads[0].client.flush()
+
 
 def check_all(workloads: list[Workload]) -> None:
     for workload in workloads:
