@@ -7,7 +7,7 @@ use crate::message::{Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::HeartbeatResponse;
 use seedlog_log::{Generation, Groups, State};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,12 +22,13 @@ pub struct Coordinator<R> {
     /// Each group with its memory after its last change.
     groups: BTreeMap<String, (Group<R>, usize)>,
     bytes: usize,
+    waiting_for_joins: Arc<BTreeSet<String>>,
 }
 
 impl<R> Coordinator<R> {
     /// `log` must include all generations of earlier leaders. The time begins at 0.
     pub fn new(log: &Groups) -> Coordinator<R> {
-        let mut coordinator = Coordinator { groups: BTreeMap::new(), bytes: 0 };
+        let mut coordinator = Coordinator { groups: BTreeMap::new(), bytes: 0, waiting_for_joins: Arc::default() };
         for (name, stored) in log.iter() {
             coordinator.put(name, Group::new(stored.generation().clone(), Duration::ZERO));
         }
@@ -37,6 +38,11 @@ impl<R> Coordinator<R> {
     /// Whether the coordinator needs no [`Event::Tick`].
     pub fn is_idle(&self) -> bool {
         self.groups.is_empty()
+    }
+
+    /// The names of the groups that wait for their members to join.
+    pub fn waiting_for_joins(&self) -> Arc<BTreeSet<String>> {
+        self.waiting_for_joins.clone()
     }
 
     /// `now` never decreases. `log` is the applied state, which includes each change that [`Event::Proposed`] reports.
@@ -121,6 +127,15 @@ impl<R> Coordinator<R> {
     }
 
     fn put_with(&mut self, name: &str, group: Group<R>, bytes: usize) {
+        let waits = group.is_rebalancing && !group.is_idle();
+        if waits != self.waiting_for_joins.contains(name) {
+            let names = Arc::make_mut(&mut self.waiting_for_joins);
+            if waits {
+                names.insert(name.to_owned());
+            } else {
+                names.remove(name);
+            }
+        }
         if !group.is_idle() {
             self.bytes += bytes;
             self.groups.insert(name.to_owned(), (group, bytes));

@@ -69,6 +69,7 @@ pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
         let term = node.coordinated_term();
         if running.as_ref().map(|running| running.term) != term {
             running = term.map(|term| Running::new(&node, term));
+            *node.group.coordinator.waiting_for_joins.lock().expect("no holder panics") = Default::default();
             if matches!(event, Event::Proposed { .. }) {
                 continue;
             }
@@ -89,6 +90,8 @@ impl Running {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
         let actions = self.coordinator.handle(self.now, &node.applied().state, event);
+        *node.group.coordinator.waiting_for_joins.lock().expect("no holder panics") =
+            self.coordinator.waiting_for_joins();
         for action in actions {
             match action {
                 // The member may be gone.

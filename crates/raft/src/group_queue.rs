@@ -3,7 +3,8 @@
 use crate::error::ReadError;
 use seedlog_groups::{Event, Request, Response};
 use seedlog_runtime::memory::Budget;
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The memory of the requests that wait for the coordinator. Their connections may have closed, and count nothing.
@@ -22,13 +23,16 @@ pub struct Queue {
     bytes: Arc<Semaphore>,
     /// Has a permit for each call that other nodes may have open. No connection counts their memory.
     pub forwarded: Arc<Semaphore>,
+    /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
+    pub waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
 }
 
 impl Queue {
     pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
         let (requests, received) = mpsc::unbounded_channel();
         let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
-        (Queue { requests, bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)), forwarded }, received)
+        let bytes = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
+        (Queue { requests, bytes, forwarded, waiting_for_joins: Mutex::default() }, received)
     }
 
     /// # Errors

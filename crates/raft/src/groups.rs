@@ -90,6 +90,11 @@ impl Group<'_> {
 }
 
 impl Monitor {
+    /// As [`Group::waits_for_joins`], without asking the leader: it is always false on a follower.
+    pub fn waits_for_joins(&self, group: &str) -> bool {
+        self.node.group.coordinator.waiting_for_joins.lock().expect("no holder panics").contains(group)
+    }
+
     /// The groups and the topics after the last applied entry. The next entry copies what a caller still holds, so drop
     /// the result before any wait.
     pub fn groups(&self) -> (Arc<Groups>, Arc<Topics>) {

@@ -6,6 +6,7 @@ use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
 use crate::open::TO_DESCRIBE_A_GROUP;
+use crate::service::Service;
 use bytes::Bytes;
 use seedlog_auth::Action;
 use seedlog_kafka::ErrorCode;
@@ -43,7 +44,7 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
             let listed = visible.map(|(name, group)| ListedGroup {
                 name: name.to_owned(),
                 protocol_type: group.generation().protocol_type.clone(),
-                state: state(group.generation()).to_owned(),
+                state: state(service, name, group.generation()).to_owned(),
                 group_type: GROUP_TYPE.to_owned(),
             });
             let listed = listed.filter(|group| states.matches(&group.state));
@@ -71,7 +72,7 @@ pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> 
         let mut group = match generation(handler, &name).await {
             Ok(Some(generation)) => {
                 handler.count(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
-                described(&generation, current_state(handler, &name, &generation).await)
+                described(&generation, state(&handler.service, &name, &generation))
             }
             Ok(None) => missing(handler, &name),
             Err(error) => DescribedGroup { error: handler.code(error.of_coordinator()), ..DescribedGroup::default() },
@@ -97,24 +98,14 @@ pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Gene
     Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation().clone()))
 }
 
-fn state(generation: &Generation) -> &'static str {
+fn state(service: &Service, name: &str, generation: &Generation) -> &'static str {
     match generation.is_assigned {
+        _ if service.monitor().waits_for_joins(name) => PREPARING,
         _ if generation.members.is_empty() => "Empty",
         _ if generation.has_lost_members() => PREPARING,
         true => STABLE,
         false => "CompletingRebalance",
     }
-}
-
-/// As [`state`], but also asks the coordinator: the log does not show that a new member waits for the others.
-async fn current_state(handler: &Handler, name: &str, generation: &Generation) -> &'static str {
-    if !generation.members.is_empty()
-        && let Ok(group) = handler.open_group(&TO_DESCRIBE_A_GROUP, name).await
-        && group.waits_for_joins().await
-    {
-        return PREPARING;
-    }
-    state(generation)
 }
 
 fn described(generation: &Generation, state: &str) -> DescribedGroup {
