@@ -25,5 +25,6 @@ def topic(cluster) -> str:
 
 
 @pytest.fixture
-def admin(cluster) -> Admin:
-    return Admin(cluster.brokers)
+def admin(cluster):
+    with Admin(cluster.brokers) as admin:
+        yield admin

@@ -16,7 +16,7 @@ from fixtures.topics import describe_topic, unique_name
 
 SETTINGS = {"retention.ms": "86400000", "cleanup.policy": "compact,delete"}
 INVALID = {"cleanup.policy": "merge"}
-REASON = "expected `delete`, `compact`"
+REASON = "compact or delete"
 
 
 def assert_topic(cluster, topic: str, partitions: int, age_ms_max: int, bytes_max: int):

@@ -8,7 +8,7 @@ import pytest
 from clients.libraries import native
 from clients.libraries.common import Record
 from clients.libraries.kcat import kcat
-from fixtures import running
+from fixtures import free_port, running
 from fixtures.topics import CODECS, stored_codecs
 
 REPEATED_HEADERS = (("h", b"1"), ("h", b"2"))
@@ -17,9 +17,12 @@ REPEATED_HEADERS = (("h", b"1"), ("h", b"2"))
 @pytest.fixture
 def dev_address(cluster, tmp_path):
     """The address of `seedlog dev`, in the form that the README uses."""
-    command = [cluster.program, "dev", "--nodes=3", "--rpc-port=0", "--http-addr=127.0.0.1:0", "--output=json"]
+    port = free_port(30)
+    ports = [f"--rpc-port={port}", f"--http-addr=127.0.0.1:{free_port(30)}"]
+    command = [cluster.program, "dev", "--nodes=3", *ports, "--output=json"]
     with (tmp_path / "dev.log").open("w") as log, running(*command, stdout=subprocess.PIPE, stderr=log) as dev:
-        yield json.loads(dev.stdout.readline())["rpc_addr"].replace("127.0.0.1", "localhost")
+        assert dev.stdout.readline(), "seedlog dev did not start"
+        yield f"localhost:{port}"
         dev.terminate()
         dev.wait(60)
 

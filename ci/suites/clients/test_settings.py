@@ -9,7 +9,7 @@ from confluent_kafka.admin import ConfigResource, NewTopic
 from clients.libraries import confluent, native
 from clients.libraries.admin import Admin
 from clients.libraries.common import Record
-from fixtures import STABLE_LEADER, SeedlogCluster
+from fixtures import STABLE_LEADER, SeedlogCluster, until
 
 TUNING = {
     "compression.type": "lz4",
@@ -96,7 +96,7 @@ def test_topic_describe_shows_the_batch_limit_of_the_node_if_it_is_lower(cluster
     topic = admin.create_topic({"max.message.bytes": "1000000000"})
 
     assert admin.settings(topic)["max.message.bytes"] == "1000000000"
-    assert "MiB" in description_line(cluster, topic, "max.message.bytes")
+    assert "4194304 bytes applies" in description_line(cluster, topic, "max.message.bytes")
 
 
 def write_kafka(cluster, topic, records):
@@ -148,6 +148,7 @@ def test_the_settings_of_a_thousand_topics_survive_a_restart():
             for future in admin.create_topics(new_topics[start : start + 50]).values():
                 future.result()
 
+        until("a checkpoint exists", lambda: any(cluster.nodes[0].data_directory.glob("groups/0/*.state")))
         cluster.kill()
         cluster.start()
 

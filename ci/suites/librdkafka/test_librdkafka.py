@@ -1,7 +1,9 @@
 """librdkafka's own test suite. tests.toml lists the tests that must pass, and gives a reason for each other test."""
 
 import json
+import os
 import re
+import shlex
 import subprocess
 import tempfile
 import tomllib
@@ -11,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from fixtures import STABLE_LEADER, SeedlogCluster, locked, run
+from fixtures.java import class_path, java_command
 
 HERE = Path(__file__).parent
 LIST = tomllib.loads((HERE / "tests.toml").read_text())
@@ -21,7 +24,7 @@ NOT_RUN = [entry for group in LIST["not_run"] for entry in group["tests"]]
 CONCURRENCY = 6
 SECONDS_MAX = 600
 # The suite chooses its expectations by a version of Kafka. Later versions add requests that seedlog lacks.
-KAFKA_VERSION = "2.8.0"
+KAFKA_VERSION = "3.9.0"
 # The suite expects four partitions in a new topic.
 FLAGS = ["--kafka-partitions=4", STABLE_LEADER]
 SCENARIOS = {"default": FLAGS, "noautocreate": [*FLAGS, "--auto-create-topics=false"]}
@@ -56,8 +59,18 @@ def runs(request, suite):
     with SeedlogCluster(3, SCENARIOS[group["scenario"]]) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
         # One test reads ../src/statistics_schema.json.
         (cluster.directory / "src").symlink_to(suite.parent / "src")
+        install_kafka_topics(cluster.directory)
         yield {selector: pool.submit(run_test, suite, cluster, group, selector) for selector in selectors}
         pool.shutdown(cancel_futures=True)
+
+
+def install_kafka_topics(kafka_path: Path) -> None:
+    """Some tests call this script of Kafka's distribution."""
+    command = java_command(class_path("kafka"), "org.apache.kafka.tools.TopicCommand")
+    script = kafka_path / "bin/kafka-topics.sh"
+    script.parent.mkdir()
+    script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+    script.chmod(0o755)
 
 
 def run_test(suite: Path, cluster: SeedlogCluster, group: dict, selector: str) -> Path:
@@ -65,9 +78,12 @@ def run_test(suite: Path, cluster: SeedlogCluster, group: dict, selector: str) -
     directory = Path(tempfile.mkdtemp(prefix=f"{name_of(selector)}-", dir=cluster.directory))
     (directory / "test.conf").write_text(f"bootstrap.servers={cluster.brokers}\n")
     environment = {
+        "PATH": os.environ["PATH"],
         "LD_LIBRARY_PATH": f"{suite}/../src:{suite}/../src-cpp",
         "TESTS": name_of(selector),
         "TEST_KAFKA_VERSION": group.get("kafka_version", KAFKA_VERSION),
+        "KAFKA_PATH": str(cluster.directory),
+        "BROKERS": cluster.brokers,
         "TEST_REPORT": "report.json",
         # The suite then waits longer, and only warns about slow calls.
         "CI": "true",
@@ -101,6 +117,7 @@ def test_the_list_names_each_test_that_needs_a_broker_once(suite):
     ("runs", "entry"),
     [pytest.param(group, entry, id=entry) for group in LIST["pass"] for entry in group["tests"]],
     indirect=["runs"],
+    scope="module",
 )
 def test_passes(runs, entry):
     directory = runs[selector_of(entry)].result()
