@@ -5,8 +5,7 @@ A driver's arguments are BROKERS and one of the commands below. Each line of its
     produce TOPIC CODEC         sends each line, a list of {key, value}, and prints its length once it is acknowledged.
                                 If the library gives up, the driver sends the list again, as an application would
     consume TOPIC GROUP         prints {partition, offset, key, value} for each record before committing it, and leaves
-                                the group on SIGTERM. A new group starts at the earliest offset; KafkaJS accepts
-                                `latest` as a further argument
+                                the group on SIGTERM. A new group starts at the earliest offset
     list-brokers                prints their addresses
     create-topic TOPIC PARTITIONS SETTING VALUE
     alter-topic TOPIC SETTING VALUE
@@ -62,7 +61,8 @@ def build_node(name: str) -> list:
     directory = TARGET / "node" / name
     with locked(name):
         shutil.copytree(HERE / name, directory, dirs_exist_ok=True)
-        run("npm", "ci", "--ignore-scripts", "--no-audit", f"--cache={TARGET / 'node/cache'}", cwd=directory)
+        # `npm ci` would first delete the packages, which another run may be using.
+        run("npm", "install", "--ignore-scripts", "--no-audit", f"--cache={TARGET / 'node/cache'}", cwd=directory)
     return ["node", directory / "driver.js"]
 
 
@@ -111,8 +111,8 @@ class Driver:
     def producer(self, topic: str, codec: str = "none") -> Producer:
         return Producer(self.start(f"{self.library.name}-producer", [*self.command, "produce", topic, codec]))
 
-    def consumer(self, *arguments: str) -> Process:
-        return self.start(f"{self.library.name}-consumer", [*self.command, "consume", *arguments])
+    def consumer(self, topic: str, group: str) -> Process:
+        return self.start(f"{self.library.name}-consumer", [*self.command, "consume", topic, group])
 
 
 def consumed(*consumers: Process) -> list[Record]:

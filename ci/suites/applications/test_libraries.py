@@ -2,7 +2,7 @@
 
 import pytest
 
-from applications.drivers import FRANZ_GO, KAFKA_GO, KAFKAJS, LIBRARIES, SARAMA, Driver, consumed, go
+from applications.drivers import FRANZ_GO, KAFKA_GO, LIBRARIES, SARAMA, Driver, consumed, go
 from applications.failover import WRITE_INTERVAL, leader_killed_under_load
 from applications.waiting import eventually, eventually_equal, wait_for_growth
 from fixtures.background import repeating
@@ -71,7 +71,7 @@ def test_the_admin_client_manages_topics(driver, cluster, client, topic):
     eventually("the topic is gone", lambda: not client.partitions(topic))
 
 
-def test_the_admin_client_manages_groups(driver, client, topic, group):
+def test_the_admin_client_describes_rewinds_and_deletes_a_group(driver, client, topic, group):
     client.create_topic(topic)
     driver.producer(topic).send(60)
 
@@ -84,25 +84,14 @@ def test_the_admin_client_manages_groups(driver, client, topic, group):
     assert driver.call("describe-group", topic, group) == {"state": "Empty", "members": 0, "committed": 60}
 
     driver.call("rewind-group", topic, group)
+    assert client.committed_offsets(group, topic) == client.start_offsets(topic)
+
     second = driver.consumer(topic, group)
     eventually_equal("the records after the rewind", lambda: set(consumed(second)), set(client.records(topic)))
     second.stop()
 
     driver.call("delete-group", group)
     assert group not in driver.call("list-groups")
-
-
-def test_a_kafkajs_group_that_is_reset_to_the_earliest_offset_skips_nothing(cluster, client, start, topic, group):
-    """KafkaJS commits the offset -2. If the broker reports that as "no offset", the consumer starts at the end."""
-    driver = Driver(KAFKAJS, cluster.brokers, start)
-    client.create_topic(topic)
-    driver.producer(topic).send(60)
-
-    driver.call("rewind-group", topic, group)
-    consumer = driver.consumer(topic, group, "latest")
-
-    wait_for_commits(client, topic, group)
-    assert set(consumed(consumer)) == set(client.records(topic))
 
 
 def test_a_group_survives_members_that_join_leave_and_die(driver, client, topic, group):
@@ -150,10 +139,10 @@ def test_a_group_is_shared_with_seedlog_consume(driver, partner, cluster, client
     assert set(ours.lines()) | positions(consumed(theirs)) == positions(client.records(topic))
 
 
-# Sarama and kafka-go send several requests for each partition, which is too slow for 1,000 of them with a debug build.
+# All libraries but franz-go send separate requests for each partition. For 1,000, that takes minutes in a debug build.
 @pytest.mark.parametrize(
     ("driver", "partitions"),
-    [*((library, 6) for library in LIBRARIES), (FRANZ_GO, 1000), (KAFKAJS, 1000)],
+    [*((library, 6) for library in LIBRARIES), (FRANZ_GO, 1000)],
     indirect=["driver"],
     ids=lambda each: getattr(each, "name", each),
 )

@@ -41,11 +41,11 @@ const commands = {
     await producer.disconnect();
   },
 
-  async consume(topic, groupId, start = "earliest") {
+  async consume(topic, groupId) {
     const terminated = once(process, "SIGTERM");
     const consumer = kafka.consumer({ groupId });
     await consumer.connect();
-    await consumer.subscribe({ topic, fromBeginning: start === "earliest" });
+    await consumer.subscribe({ topic, fromBeginning: true });
 
     await consumer.run({
       async eachMessage({ partition, message }) {
@@ -97,7 +97,10 @@ const commands = {
   },
 
   async "rewind-group"(topic, groupId) {
+    // The first call commits -2, and the second replaces it with the earliest offset. If a broker returned -1 instead
+    // of the committed -2, the group would move to the end.
     await admin.resetOffsets({ groupId, topic, earliest: true });
+    await admin.fetchOffsets({ groupId, topics: [topic], resolveOffsets: true });
   },
 
   async "delete-group"(groupId) {
