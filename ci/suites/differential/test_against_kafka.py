@@ -46,8 +46,8 @@ def run_on_both(case: Case, kafka: Run, seedlog: Run, intended: IntendedDifferen
     return intended.unintended(case.name, kafka.observations, seedlog.observations)
 
 
-def parameters(cases: list[Case]) -> list:
-    return [pytest.param(case, id=case.name, marks=[] if case.short else [pytest.mark.nightly]) for case in cases]
+def parameter(case: Case):
+    return pytest.param(case, id=case.name, marks=[] if case.short else [pytest.mark.nightly])
 
 
 def test_each_announced_api_has_cases_for_its_lowest_and_highest_version(common_versions):
@@ -58,7 +58,7 @@ def test_each_announced_api_has_cases_for_its_lowest_and_highest_version(common_
         assert {common[0], common[-1]} <= tested, api
 
 
-@pytest.mark.parametrize("case", parameters(API_CASES))
+@pytest.mark.parametrize("case", [parameter(case) for case in API_CASES])
 def test_api(case, kafka, seedlog, common_versions, intended, unfinished_cases):
     findings = []
     for version in case.versions(common_versions[case.subject]):
@@ -70,7 +70,7 @@ def test_api(case, kafka, seedlog, common_versions, intended, unfinished_cases):
     fail_if_any("the responses differ", findings)
 
 
-@pytest.mark.parametrize("case", parameters(TOOL_CASES))
+@pytest.mark.parametrize("case", [parameter(case) for case in TOOL_CASES])
 def test_tool(case, kafka, seedlog, tool_runner, intended, unfinished_cases):
     prefix = next(PREFIXES)
     runs = [ToolRun(system, prefix, case.subject, tool_runner) for system in (kafka, seedlog)]
