@@ -109,17 +109,16 @@ fn state(service: &Service, name: &str, generation: &Generation) -> &'static str
 }
 
 fn described(generation: &Generation, state: &str) -> DescribedGroup {
-    // As in Kafka, a group shows its protocol and what belongs to it only between rebalances.
+    // As in Kafka, a group shows its protocol and the subscriptions only between rebalances.
     let is_stable = state == STABLE;
-    let shown = |bytes: &[u8]| if is_stable { Bytes::copy_from_slice(bytes) } else { Bytes::new() };
     let members = generation.present().map(|member| DescribedMember {
         member_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),
         // Kafka shows the address as Java prints it.
         client_host: format!("/{}", member.client_host),
-        subscription: shown(&member.subscription),
-        assignment: shown(&member.assignment),
+        subscription: if is_stable { Bytes::copy_from_slice(&member.subscription) } else { Bytes::new() },
+        assignment: Bytes::copy_from_slice(&member.assignment),
     });
     DescribedGroup {
         state: state.to_owned(),
