@@ -7,6 +7,7 @@ mod declare;
 mod details;
 mod error;
 mod record;
+mod topic_limits;
 
 pub use declare::Fact;
 pub use error::ApiError;
@@ -24,6 +25,7 @@ pub const REFUSAL: &str = "seedlog-refusal-bin";
 
 pub use record::{DECOMPRESSED_BYTES_MAX, encode, fingerprint, is_field, record_bytes};
 pub use seedlog_records::{DEFAULT_TOPIC, check_group_name, check_topic_name, partition_of_key};
+pub use topic_limits::MAX_MESSAGE_BYTES;
 
 /// The package `log.v1`: its messages, [`v1::log_client::LogClient`], [`v1::log_server::Log`], and the same of `admin`.
 #[allow(clippy::all)]

@@ -154,7 +154,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         () = signals.next() => Err(summary::failure(&Why::Interrupted, &summary, false)),
         found = find(args, resumed.as_mut()) => found,
     };
-    let Found { cluster, options, record_bytes_max, has_several_partitions } = match found {
+    let Found { cluster, options, limits, has_several_partitions } = match found {
         Ok(found) => found,
         Err(failure) => {
             summary.print(format)?;
@@ -176,7 +176,8 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         template,
         messages,
         whole: args.whole,
-        record_bytes_max,
+        limits,
+        compression: args.compression,
         skips: args.continue_on_error,
         skipped: skipped.clone(),
     };
@@ -242,8 +243,8 @@ struct Found {
     /// Addresses the topic, and the partition if the user has named one.
     cluster: Cluster,
     options: ProducerOptions,
-    /// The largest record that the log takes, if the command must check this itself.
-    record_bytes_max: Option<usize>,
+    /// The size limits of the topic, if the command must check them itself.
+    limits: Option<seedlog_api::v1::DescribeTopicResponse>,
     has_several_partitions: bool,
 }
 
@@ -280,7 +281,7 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
             described
         }
     };
-    let topic = described.topic.unwrap_or_default();
+    let topic = described.topic.clone().unwrap_or_default();
     let mut cluster = cluster.topic_id(topic.id);
     if args.partition.is_some() || args.expect_offset.is_some() {
         cluster = cluster.partition(crate::topic::partition(&topic, args.partition)?.0);
@@ -288,8 +289,8 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
     // When a node refuses a line, other partitions may have later lines already.
     let has_several_partitions = topic.partitions.len() > 1;
     let checks_size = has_several_partitions || args.resume || args.continue_on_error;
-    let record_bytes_max = checks_size.then_some(described.record_bytes_max as usize);
-    Ok(Found { cluster, options, record_bytes_max, has_several_partitions })
+    let limits = checks_size.then_some(described);
+    Ok(Found { cluster, options, limits, has_several_partitions })
 }
 
 /// Says so if this creates the topic, because the name may be a typing mistake.

@@ -6,8 +6,8 @@ use super::record::Template;
 use super::resume::Progress;
 use super::summary::{Place, Why};
 use bytes::{Bytes, BytesMut};
-use seedlog_api::record_bytes;
-use seedlog_client::{ApiError, Delivered, Delivery, Error, Producer, Record};
+use seedlog_api::v1::DescribeTopicResponse;
+use seedlog_client::{ApiError, Compression, Delivered, Delivery, Error, Producer, Record};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
@@ -73,8 +73,9 @@ pub struct Sender {
     pub messages: Vec<Bytes>,
     /// The whole input is one record.
     pub whole: bool,
-    /// The largest record that the log takes. `None` leaves the check to the node.
-    pub record_bytes_max: Option<usize>,
+    /// The size limits of the topic. `None` leaves the check to the node.
+    pub limits: Option<DescribeTopicResponse>,
+    pub compression: Compression,
     /// Skips lines that cannot be records.
     pub skips: bool,
     pub skipped: Arc<AtomicU64>,
@@ -146,7 +147,9 @@ impl Sender {
     /// Makes a record of line `number`. `is_checked`: the line has passed the limit before, which may be lower by now.
     fn record(&self, line: &Bytes, number: u64, is_checked: bool) -> Result<Record, Why> {
         let record = self.template.record(line, number).map_err(Why::Record)?;
-        match self.record_bytes_max.filter(|max| !is_checked && record_bytes(&record) > *max) {
+        let exceeded =
+            self.limits.as_ref().filter(|limits| !is_checked && !limits.has_room_for(&record, self.compression));
+        match exceeded.map(|limits| limits.record_bytes_max as usize) {
             Some(max) if self.whole => Err(Why::TooLarge { max }),
             Some(max) => Err(Why::Line(TooLong { number, max })),
             None => Ok(record),

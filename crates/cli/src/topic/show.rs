@@ -72,12 +72,13 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
     json["configs"] = described.configs.iter().map(config_json).collect();
+    let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
     let settings = [
         ("records", format!("{} in {}", records(&topic), counted(topic.partitions.len() as u64, "partition"))),
         ("retention", retention_text(&topic)),
         ("fencing", fencing_text(topic.fencing.unwrap_or_default())),
         ("writable", writable_text(&topic)),
-        ("record limit", Size(described.record_bytes_max).to_string()),
+        ("record limit", format!("{}{qualifier}", Size(described.record_bytes_max))),
         ("batch limit", Size(described.batch_bytes_max).to_string()),
     ];
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();

@@ -9,8 +9,8 @@ use crate::cluster::{Cluster, History};
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
-use seedlog_api::DECOMPRESSED_BYTES_MAX;
-use seedlog_api::v1::{ProduceRequest, StoredBatch};
+use seedlog_api::v1::{ConfigChange, ProduceRequest, StoredBatch, TopicChange};
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, MAX_MESSAGE_BYTES};
 use seedlog_records::{BadBatch, Batch, Builder};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -35,7 +35,7 @@ impl Mirror {
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = batches.offsets.end..if reads < READS_MAX { status.source.end } else { 0 };
-            let (written, read) = join(self.write(&to, status, batches), self.read(&from, &history, rest)).await;
+            let (written, read) = join(self.write(&from, &to, status, batches), self.read(&from, &history, rest)).await;
             next = written.and(read)?;
         }
         Ok(())
@@ -62,9 +62,23 @@ impl Mirror {
         read.await.map_err(MirrorError::at(Side::Source))
     }
 
-    async fn write(&self, to: &Cluster, status: &PartitionStatus, mut rest: Batches) -> Result<(), MirrorError> {
+    async fn write(
+        &self,
+        from: &Cluster,
+        to: &Cluster,
+        status: &PartitionStatus,
+        mut rest: Batches,
+    ) -> Result<(), MirrorError> {
+        let mut has_compared_limits = false;
         loop {
             let Err(error) = to.write_once(|client| self.append(client, &mut rest)).await else { return Ok(()) };
+            let is_too_large =
+                matches!(error, Error::Server(ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. }));
+            if is_too_large && !has_compared_limits {
+                has_compared_limits = true;
+                raise_size_limit(from, to).await?;
+                continue;
+            }
             // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
             if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
                 && let Some(batch) = rest.batches.pop_front().filter(|batch| batch.count() > 1)
@@ -120,6 +134,21 @@ impl Mirror {
         };
         try_join(sending, answering).await.map(|_| ())
     }
+}
+
+/// Gives the copy the `max.message.bytes` of its source, if that is higher or the copy has none.
+async fn raise_size_limit(from: &Cluster, to: &Cluster) -> Result<(), MirrorError> {
+    let source_limit = from.describe().await.map_err(MirrorError::at(Side::Source))?.message_bytes_max();
+    let copy_limit = to.describe().await.map_err(MirrorError::at(Side::Destination))?.message_bytes_max();
+    if source_limit <= copy_limit {
+        return Ok(());
+    }
+
+    let config =
+        ConfigChange { name: MAX_MESSAGE_BYTES.to_owned(), value: source_limit.map(|bytes| bytes.to_string()) };
+    let change = TopicChange { configs: vec![config], ..TopicChange::default() };
+    let changed = to.write_once(|client| async move { client.set_topic(change).await }).await;
+    changed.map(drop).map_err(MirrorError::at(Side::Destination))
 }
 
 /// The batch for the destination, which does not know the producers of the source.
