@@ -4,7 +4,7 @@
 use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
-use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
+use crate::limits::{Limits, READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::service::Service;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_auth::Action;
@@ -114,24 +114,40 @@ async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> 
 
     // That record was deleted, and the log does not know the largest timestamp of the others.
     let mut newest = ListedOffset::default();
+    let mut newest_ms = newest.timestamp;
+    let mut newest_batch = None;
     let mut scan = Scan::new(service, name, partition, state.first_offset..state.next_offset);
-    while let Some(Scanned { stored, skipped }) = scan.next().await? {
-        if Batch::timestamp_ms_max_of(stored.batch.bytes()) > newest.timestamp {
-            let first_offset = stored.first_offset;
-            newest = service
-                .examine(stored.batch, move |batch, _| {
-                    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
-                        let record = record?;
-                        if record.timestamp_ms > newest.timestamp {
-                            newest = listed(first_offset + u64::from(record.index), record.timestamp_ms);
-                        }
-                    }
-                    Ok::<_, ApiError>(newest)
-                })
-                .await?;
+    while let Some(scanned) = scan.next().await? {
+        let header_ms = Batch::timestamp_ms_max_of(scanned.stored.batch.bytes());
+        if scanned.skipped > 0 {
+            // The header also counts the deleted records. All earlier batches are deleted, too.
+            newest = newest_in(service, scanned).await?;
+            newest_ms = newest.timestamp;
+            newest_batch = None;
+        } else if header_ms > newest_ms {
+            newest_ms = header_ms;
+            newest_batch = Some(scanned);
         }
     }
+    if let Some(scanned) = newest_batch {
+        newest = newest_in(service, scanned).await?;
+    }
     Ok(Some(newest))
+}
+
+async fn newest_in(service: &Service, Scanned { stored, skipped }: Scanned) -> Result<ListedOffset, ApiError> {
+    let first_offset = stored.first_offset;
+    let find = move |batch: Batch, _: &Limits| {
+        let mut newest = ListedOffset::default();
+        for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
+            let record = record?;
+            if record.timestamp_ms > newest.timestamp {
+                newest = listed(first_offset + u64::from(record.index), record.timestamp_ms);
+            }
+        }
+        Ok(newest)
+    };
+    service.examine(stored.batch, find).await
 }
 
 /// Reads the batches of a range of offsets, and leaves out those that are deleted meanwhile.
