@@ -4,7 +4,7 @@ import urllib.error
 
 import pytest
 from confluent_kafka import KafkaException
-from confluent_kafka.admin import ConfigResource, NewTopic
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
 from clients.libraries import confluent, native
 from clients.libraries.admin import Admin
@@ -158,3 +158,35 @@ def test_the_settings_of_a_thousand_topics_survive_a_restart():
             assert {name: future.result()[name].value for name in expected} == expected
         with pytest.raises(KafkaException, match="MSG_SIZE_TOO_LARGE"):
             write_kafka(cluster, "tuned-0", [ABOVE_LIMIT])
+
+
+@pytest.mark.parametrize(("codec", "length"), [("none", 1900), ("zstd", 9000)])
+def test_the_cli_skips_no_line_whose_batch_is_within_max_message_bytes(cluster, admin, codec, length):
+    topic = admin.create_topic(LIMIT)
+    line = b"x" * length + b"\n"
+
+    cluster.seedlog("produce", "--topic", topic, "--continue-on-error", "--compression", codec, input=line)
+    assert cluster.seedlog("consume", "--topic", topic) == line
+
+
+def test_a_mirror_raises_the_limit_of_its_copy_for_a_large_record():
+    line = b"x" * 2_000_000 + b"\n"
+    with SeedlogCluster(1) as source, SeedlogCluster(1) as destination:
+        source.seedlog("topic", "create", "large", "--config", "max.message.bytes=3000000")
+        source.seedlog("produce", "--topic", "large", input=line)
+
+        source.seedlog("mirror", "--once", "--from", source.brokers, "--to", destination.brokers)
+        assert destination.seedlog("consume", "--topic", "large") == line
+
+
+def test_an_empty_cleanup_policy_over_http_does_not_turn_retention_off(cluster, topic):
+    with pytest.raises(urllib.error.HTTPError, match="400"):
+        cluster.nodes[0].http(f"/v1/topics/{topic}", {"cleanup_policy": ""}, "PATCH")
+
+
+def test_one_request_can_name_every_setting_of_a_thousand_topics(admin, topic):
+    resets = [ConfigEntry(name, None, incremental_operation=AlterConfigOpType.DELETE) for name in admin.settings(topic)]
+    existing = ConfigResource("topic", topic, incremental_configs=resets)
+    missing = [ConfigResource("topic", f"missing-{number}", incremental_configs=resets) for number in range(999)]
+
+    admin.incremental_alter_configs([*missing, existing])[existing].result()

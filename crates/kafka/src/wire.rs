@@ -16,8 +16,9 @@
 
 use bytes::Bytes;
 
-/// The most array elements and tagged fields in a request. A request for all topics and partitions has a third of them.
-pub const ELEMENTS_MAX: usize = 32 << 10;
+/// The most array elements and tagged fields in a request. That is enough to change each setting of each topic, as
+/// MirrorMaker does.
+pub const ELEMENTS_MAX: usize = 40_000;
 
 /// Why bytes are no valid message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

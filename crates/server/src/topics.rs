@@ -161,6 +161,10 @@ fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::
         add(key, ConfigChange::Set(value.to_string()))?;
     }
     if let Some(policy) = cleanup_policy {
+        if policy.trim().is_empty() {
+            let what = "the cleanup policy is empty, expected `delete`, `compact`, `compact,delete` or `none`";
+            return Err(ApiError::InvalidConfig { what: what.to_owned() });
+        }
         let list = if policy == NO_CLEANUP { String::new() } else { policy };
         add(ConfigKey::CleanupPolicy, ConfigChange::Set(list))?;
     }

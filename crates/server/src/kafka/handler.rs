@@ -1,6 +1,6 @@
 //! [`Handler`]: the state of one request. A request has many parts, and each part has its own outcome.
 //!
-//! A small request can have 32,768 parts. So a part must cost little: the handler lets other tasks run in between, logs
+//! A small request can have 40,000 parts. So a part must cost little: the handler lets other tasks run in between, logs
 //! only the first refusal of the access control list, and gives only the first failures a message.
 
 use super::error::KafkaError;
