@@ -175,7 +175,7 @@ def test_a_mirror_raises_the_limit_of_its_copy_for_a_large_record():
         source.seedlog("topic", "create", "large", "--config", "max.message.bytes=3000000")
         source.seedlog("produce", "--topic", "large", input=line)
 
-        source.seedlog("mirror", "--once", "--from", source.brokers, "--to", destination.brokers)
+        destination.seedlog("mirror", "--once", "--from", source.brokers)
         assert destination.seedlog("consume", "--topic", "large") == line
 
 
