@@ -55,6 +55,8 @@ const commands = {
 
     await terminated;
     await consumer.disconnect();
+    // A consumer that is disconnected while it joins its group restarts itself, and would keep the process alive.
+    process.exit();
   },
 
   async "list-brokers"() {
