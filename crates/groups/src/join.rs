@@ -25,7 +25,7 @@ impl<R> Group<R> {
         let protocol_type = request.protocol_type.clone();
         let mut session = match self.admit(request, client, context) {
             Ok(session) => session,
-            Err(refusal) => return context.answer(Some(reply), || refusal),
+            Err(refusal) => return context.answer(Some(reply), || *refusal),
         };
         let id = session.member.id.clone();
         if let Some(old) = self.instance(session.member.instance_id.as_deref()).filter(|old| **old != id).cloned() {
@@ -47,7 +47,7 @@ impl<R> Group<R> {
         request: JoinGroupRequest,
         client: Client,
         context: &Context<'_, R>,
-    ) -> Result<Session<R>, Response> {
+    ) -> Result<Session<R>, Box<Response>> {
         check(&request)?;
         let refused = |refusal: BadGroup| Response::join_error(code_of(refusal), refusal);
         let JoinGroupRequest { session_timeout_ms, rebalance_timeout_ms, member_id, instance_id, .. } = request;
@@ -81,7 +81,7 @@ impl<R> Group<R> {
             }
             self.offered_ids.insert(member_id.clone(), context.now + OFFER_LASTS);
             let error = ErrorCode::MEMBER_ID_REQUIRED;
-            return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }));
+            return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }).into());
         }
         Ok(session)
     }
@@ -94,7 +94,7 @@ impl<R> Group<R> {
         self.sessions.values().filter(move |other| !is_same(&other.member))
     }
 
-    fn check_protocols(&self, member: &GroupMember, protocol_type: &str) -> Result<(), Response> {
+    fn check_protocols(&self, member: &GroupMember, protocol_type: &str) -> Result<(), Box<Response>> {
         let Some(other) = self.others(member).next() else { return Ok(()) };
         let is_common = |protocol: &&String| self.others(member).all(|other| other.supports(protocol));
         if protocol_type == self.protocol_type && member.protocols.iter().any(|protocol| is_common(&protocol)) {
@@ -106,7 +106,7 @@ impl<R> Group<R> {
             "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}; \
              give the member one of these"
         );
-        Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason))
+        Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into())
     }
 
     /// A member that is too large must not start a rebalance.
@@ -130,24 +130,24 @@ impl<R> Group<R> {
 }
 
 /// Checks what does not depend on the group.
-fn check(request: &JoinGroupRequest) -> Result<(), Response> {
+fn check(request: &JoinGroupRequest) -> Result<(), Box<Response>> {
     let JoinGroupRequest { session_timeout_ms: ms, instance_id, protocol_type, protocols, .. } = request;
     if !SESSION_TIMEOUT_MS.contains(ms) {
         let reason = format!("the session timeout is {ms} ms, expected {SESSION_TIMEOUT_MS:?}");
-        return Err(Response::join_error(ErrorCode::INVALID_SESSION_TIMEOUT, reason));
+        return Err(Response::join_error(ErrorCode::INVALID_SESSION_TIMEOUT, reason).into());
     }
     if !(1..=PROTOCOLS_MAX).contains(&protocols.len()) {
         let reason = format!("the member has {} strategies, expected 1 to {PROTOCOLS_MAX}", protocols.len());
-        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason));
+        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into());
     }
     if protocol_type.is_empty() {
-        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "the protocol type is empty"));
+        return Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "the protocol type is empty").into());
     }
     let names = protocols.iter().map(|protocol| &protocol.name).chain([protocol_type]).chain(instance_id);
     if let Some(bytes) = names.map(String::len).find(|bytes| !(1..=NAME_BYTES_MAX).contains(bytes)) {
         let reason =
             format!("a strategy, its type or the instance id has {bytes} bytes, expected 1 to {NAME_BYTES_MAX}");
-        return Err(Response::join_error(ErrorCode::INVALID_REQUEST, reason));
+        return Err(Response::join_error(ErrorCode::INVALID_REQUEST, reason).into());
     }
     Ok(())
 }
