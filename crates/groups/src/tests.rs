@@ -103,7 +103,9 @@ impl Cluster {
     }
 
     fn heartbeat(&mut self, id: &'static str, generation: i32) -> ErrorCode {
-        let instance_id = Some(id[..1].into());
+        // The first letter of a static member's id is its instance id.
+        let member = self.log.groups.get("g").and_then(|group| group.generation().static_member(&id[..1]));
+        let instance_id = member.and_then(|member| member.instance_id.clone());
         self.send(
             id,
             Request::Heartbeat(HeartbeatRequest { group: "g".into(), generation, member_id: id.into(), instance_id }),

@@ -77,7 +77,7 @@ fn a_directory_of_another_format_is_refused() {
     let data = stopped(dir.path(), "data");
     let (disk, identity, magic) = (RealDisk::new(), data.join("identity"), *b"SLIDENT1");
     let mut body = atomic_file::read(&disk, &identity, magic).unwrap().unwrap();
-    for format in [1u32, 7] {
+    for format in [1, u32::MAX] {
         // The file begins with the format.
         body[..4].copy_from_slice(&format.to_le_bytes());
         atomic_file::replace(&disk, &identity, magic, &body).unwrap();

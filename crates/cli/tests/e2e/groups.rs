@@ -1,4 +1,4 @@
-//! Consumer groups on the command line and by HTTP. `ci/lib/kafka` has the tests with Kafka's clients.
+//! Consumer groups on the command line and by HTTP. `ci/suites/clients` has the tests with Kafka's clients.
 
 use crate::cluster::{signal, within};
 use crate::node::{Node, SOON, text};
