@@ -4,8 +4,8 @@ use crate::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// From the ports of one node to those of the next. The gossip port is the gRPC port + 1. The ports after 8080 stay free
-/// for a schema registry, a REST proxy and Kafka Connect.
+/// From the ports of one node to those of the next. The gossip port is the gRPC port + 1. The ports after 8080 stay
+/// free for a schema registry, a REST proxy and Kafka Connect.
 const PORTS_APART: u16 = 10;
 
 /// Where a node of the cluster keeps its data and listens.

@@ -1,5 +1,5 @@
-//! A consumer that fetches by topic id, also after its topic is deleted and created again. The check *topics* judges the
-//! results: the id is known while the topic exists, and never leads to the records of a later topic with the same name.
+//! A consumer that fetches by topic id, also after its topic is deleted and created again. The check *topics* judges
+//! the results: the id is known while the topic exists, and never leads to the records of a later topic with its name.
 
 use super::*;
 

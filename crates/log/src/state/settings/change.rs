@@ -1,12 +1,12 @@
 //! A change of a topic's partitions and settings.
 
-use super::check_config_bytes;
-use super::stored::StoredChange;
 use super::table::ConfigKey;
 use crate::state::refusal::{BadTopic, Refusal};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The limit for the values of all configs of one topic. Only lists of throttled replicas can reach it.
+pub const CONFIG_BYTES_MAX: usize = 768;
 const MIRROR_OF_BYTES_MAX: usize = 64;
 
 /// `None` keeps a value. A new topic has one partition and the default [`Settings`](super::Settings).
@@ -20,8 +20,8 @@ pub struct TopicChange {
     pub configs: BTreeMap<ConfigKey, ConfigChange>,
 }
 
-/// A change of one of Kafka's settings. The proposing node has checked and normalized the value. The fold does not check
-/// it again, so that versions with different ranges compute the same state.
+/// A change of one of Kafka's settings. The proposing node has checked and normalized the value. The fold does not
+/// check it again, so that versions with different ranges compute the same state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigChange {
     Set(String),
@@ -52,5 +52,49 @@ impl TopicChange {
             ConfigChange::Reset => None,
         });
         Ok(check_config_bytes(values)?)
+    }
+}
+
+pub(super) fn check_config_bytes<'a>(values: impl Iterator<Item = &'a String>) -> Result<(), BadTopic> {
+    let bytes = values.map(String::len).sum();
+    if bytes > CONFIG_BYTES_MAX { Err(BadTopic::ConfigBytes { bytes, max: CONFIG_BYTES_MAX }) } else { Ok(()) }
+}
+
+/// A command stores a change as a list of these, so that a new kind of change is a new variant at the end.
+#[derive(Serialize, Deserialize)]
+enum StoredChange {
+    Partitions(u32),
+    FencingToken(u64),
+    TokenRequired(bool),
+    MirrorOf(String),
+    Config(ConfigKey, ConfigChange),
+}
+
+impl From<TopicChange> for Vec<StoredChange> {
+    fn from(change: TopicChange) -> Vec<StoredChange> {
+        let TopicChange { partitions, fencing_token, token_required, mirror_of, configs } = change;
+        let mut list = Vec::new();
+        list.extend(partitions.map(StoredChange::Partitions));
+        list.extend(fencing_token.map(StoredChange::FencingToken));
+        list.extend(token_required.map(StoredChange::TokenRequired));
+        list.extend(mirror_of.map(StoredChange::MirrorOf));
+        list.extend(configs.into_iter().map(|(key, change)| StoredChange::Config(key, change)));
+        list
+    }
+}
+
+impl From<Vec<StoredChange>> for TopicChange {
+    fn from(list: Vec<StoredChange>) -> TopicChange {
+        let mut change = TopicChange::default();
+        for stored in list {
+            match stored {
+                StoredChange::Partitions(count) => change.partitions = Some(count),
+                StoredChange::FencingToken(token) => change.fencing_token = Some(token),
+                StoredChange::TokenRequired(is_required) => change.token_required = Some(is_required),
+                StoredChange::MirrorOf(source) => change.mirror_of = Some(source),
+                StoredChange::Config(key, config) => drop(change.configs.insert(key, config)),
+            }
+        }
+        change
     }
 }

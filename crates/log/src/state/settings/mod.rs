@@ -7,19 +7,17 @@ mod table;
 mod tests;
 mod value;
 
-pub use change::{ConfigChange, TopicChange};
+pub use change::{CONFIG_BYTES_MAX, ConfigChange, TopicChange};
 pub use table::{ConfigDefinition, ConfigKey, Support};
 pub use value::ValueType;
 
 use crate::state::refusal::{BadTopic, Refusal};
+use change::check_config_bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stored::StoredSetting;
 use value::{items, list};
-
-/// The limit for the values of all configs of one topic. Only lists of throttled replicas can reach it.
-pub const CONFIG_BYTES_MAX: usize = 768;
 
 type Configs = BTreeMap<ConfigKey, String>;
 
@@ -183,9 +181,4 @@ impl Settings {
             _ => Ok(()),
         }
     }
-}
-
-fn check_config_bytes<'a>(values: impl Iterator<Item = &'a String>) -> Result<(), BadTopic> {
-    let bytes = values.map(String::len).sum();
-    if bytes > CONFIG_BYTES_MAX { Err(BadTopic::ConfigBytes { bytes, max: CONFIG_BYTES_MAX }) } else { Ok(()) }
 }
