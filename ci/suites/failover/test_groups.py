@@ -2,11 +2,19 @@
 
 import pytest
 
+from fixtures import SeedlogCluster
 from fixtures.groups.consumers import COOPERATIVE, EAGER
 from fixtures.groups.scenarios import check_leader_failures, check_member_failures
 
 MIXES = {consumer.name: [consumer] for consumer in EAGER + COOPERATIVE}
 MIXES |= {"mixed-eager": EAGER, "mixed-cooperative": COOPERATIVE}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """The shared cluster elects so slowly that nodes close their connections, which makes kafka-python's poll raise."""
+    with SeedlogCluster(3, ["--heartbeat-ms=300"]) as running:
+        yield running
 
 
 @pytest.mark.parametrize("mix", MIXES)
