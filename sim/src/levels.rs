@@ -3,13 +3,13 @@
 
 use prost::bytes::Bytes;
 use seedlog_api::raft_v1 as raft;
-use seedlog_log::{Checkpoint, FeatureLevel, Kind, needed_level};
+use seedlog_log::{Decoded, FeatureLevel, Kind, Pieces};
 use std::any::Any;
 
 /// The level that a node needs to read the message.
 pub fn needed_by(message: &dyn Any) -> FeatureLevel {
     let entries = |entries: &[raft::Entry]| entries.iter().map(|entry| of(entry.kind(), &entry.payload)).max();
-    let checkpoint = |checkpoint: &Bytes| Checkpoint::level(checkpoint).unwrap_or_default();
+    let checkpoint = |piece: &Bytes| Pieces::level(piece).unwrap_or_default();
     if let Some(request) = message.downcast_ref::<raft::AppendRequest>() {
         entries(&request.entries).unwrap_or_default()
     } else if let Some(request) = message.downcast_ref::<raft::ForwardRequest>() {
@@ -30,13 +30,13 @@ fn of(kind: raft::Kind, payload: &[u8]) -> FeatureLevel {
         raft::Kind::Command => Kind::Command,
         _ => return FeatureLevel::FIRST,
     };
-    needed_level(kind, payload).unwrap_or_default()
+    Decoded::of(kind, payload).map(|decoded| decoded.level()).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::Command;
+    use seedlog_log::{Checkpoint, Command};
 
     #[test]
     fn an_entry_a_forwarded_command_and_a_snapshot_of_the_next_version_are_noticed() {
@@ -45,10 +45,11 @@ mod tests {
         let entry = raft::Entry { kind: raft::Kind::Command.into(), payload: payload.clone(), ..Default::default() };
         let mut checkpoint = Checkpoint::default();
         checkpoint.state.level = next;
+        let checkpoint = Pieces::of(&checkpoint, 10).at(0).into_bytes();
         let messages: [(Box<dyn Any>, _); 4] = [
             (Box::new(raft::AppendRequest { entries: vec![entry], ..Default::default() }), next),
             (Box::new(raft::ForwardRequest { command: true, payload, ..Default::default() }), next),
-            (Box::new(raft::InstallSnapshotRequest { checkpoint: checkpoint.encode(), ..Default::default() }), next),
+            (Box::new(raft::InstallSnapshotRequest { checkpoint, ..Default::default() }), next),
             (Box::new(raft::AppendRequest::default()), FeatureLevel::FIRST),
         ];
         for (message, wanted) in messages {

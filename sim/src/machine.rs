@@ -1,7 +1,7 @@
 //! A simulated machine: it runs one agent on its own disk, and can crash, lose power and restart.
 
 use crate::checks::cuts::Cuts;
-use crate::plan::{Config, MESSAGE_OVERHEAD_BYTES, Plan};
+use crate::plan::{Config, Limits, MESSAGE_OVERHEAD_BYTES, Plan};
 use crate::policy::PolicyDisk;
 use crate::supervisor::gossip_keys;
 use crate::world::World;
@@ -264,7 +264,30 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
         start_check_bytes_max: own.start_check_bytes_max,
         ..Default::default()
     };
+    // The other clusters of a run get topics and groups that are not in their plans.
+    if site == 0 {
+        lower_limits(&mut config.state_limits, plan);
+    }
     config
+}
+
+fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
+    let Limits { producer_bytes, producer_idle_ms, groups, exact_topics, extents } = plan.limits;
+    if producer_bytes > 0 {
+        limits.producer_bytes = producer_bytes;
+        limits.producer_idle_ms = producer_idle_ms;
+    }
+    if groups > 0 {
+        limits.groups = groups;
+        limits.group_bytes = Limits::GROUP_BYTES;
+    }
+    if exact_topics {
+        limits.topics = plan.topics().len() - 1;
+        limits.partitions = plan.partitions().len() - 1;
+    }
+    if extents > 0 {
+        limits.extents = extents;
+    }
 }
 
 /// The state of the machine that survives a crash of the process.

@@ -93,7 +93,6 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     seedlog_runtime::sim::set_node_message_bytes_max(plan.network.message_bytes_max);
     let doubled = f64::from(plan.network.calls_doubled_per_mille) / 1_000.0;
     seedlog_runtime::sim::set_doubled_calls(doubled, messages::copy);
-    seedlog_runtime::sim::set_scaled_max(plan.config.producers_max);
     for Buggified { point, per_mille } in &plan.buggify {
         seedlog_runtime::sim::set_buggify(point, f64::from(*per_mille) / 1_000.0);
     }
@@ -403,6 +402,11 @@ async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
             stores.filter_map(|path| Some(machine.disk.cached_bytes(&path)?.len() as u64)).collect::<Vec<_>>()
         };
         while let Err(what) = space::check(&lengths(), live_bytes, segment_bytes_max) {
+            // The leader may relocate nothing more, and reports this to the operator.
+            let held_back = world.leader().and_then(|(_, leader)| leader.node().monitor().held_back());
+            if plan.limits.extents > 0 && held_back.is_some_and(|it| it.obstacle == seedlog_raft::Obstacle::Extents) {
+                return;
+            }
             if now_ns() - began > CONVERGE.as_nanos() as u64 {
                 return world.complain("space", format!("long after heal, node {} {what}", machine.number));
             }

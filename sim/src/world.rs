@@ -4,6 +4,7 @@ use crate::checks::availability::Availability;
 use crate::checks::groups::Groups;
 use crate::checks::raft::Raft;
 use crate::checks::readiness::Readiness;
+use crate::checks::same_state::SameState;
 use crate::checks::served::Served;
 use crate::checks::stalled_disk::StalledDisk;
 use crate::checks::steps::Steps;
@@ -15,10 +16,13 @@ use crate::plan::Plan;
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
-use seedlog_log::{EntryId, FeatureLevel};
+use seedlog_log::{EntryId, FeatureLevel, PRODUCER_BYTES, PRODUCER_ROW_BYTES};
 use seedlog_raft::{Observation, Partition, Unready};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
+
+/// Groups with this prefix are deleted, so a late join can begin one of their generations a second time.
+pub const DELETED_GROUPS: &str = "crowd";
 
 /// The supervisor, the clients and the node tasks share it. All run on one thread: the lock only satisfies the
 /// compiler, and is never held across an await.
@@ -59,6 +63,7 @@ pub struct Inner {
     pub groups: Groups,
     availability: Availability,
     served: Served,
+    same_state: SameState,
     raft: Raft,
     steps: Steps,
     readiness: Readiness,
@@ -185,11 +190,12 @@ impl World {
             nodes,
             site,
             busy: plan.busy(),
-            forgets_producers: plan.config.producers_max < 1_000,
+            forgets_producers: plan.limits.producer_bytes > 0,
             health: Health::default(),
             groups: Groups::default(),
             availability: Availability::default(),
             served: Served::default(),
+            same_state: SameState::default(),
             raft: Raft::default(),
             steps: Steps::default(),
             readiness: Readiness::default(),
@@ -353,12 +359,15 @@ impl World {
     fn observe_relocations(&self) {
         let Some((_, agent)) = self.leader() else { return };
         let (monitor, mut inner) = (agent.node().monitor(), self.lock());
-        let (bytes, _) = monitor.relocated();
+        let (bytes, extents) = monitor.relocated();
         if bytes > inner.relocated_bytes {
             if std::mem::replace(&mut inner.relocated_bytes, bytes) == 0 {
                 inner.count("runs_that_relocate");
             }
             inner.count("relocated");
+            if extents >= monitor.limits().extents {
+                inner.count("extents_at_the_limit");
+            }
             let old = monitor.topics().into_iter().find(|topic| Some(&*topic.name) == inner.old_topic);
             if old.is_some_and(|topic| topic.partitions.iter().any(|partition| partition.relocated_bytes > 0)) {
                 inner.count("old_topic_relocated");
@@ -399,6 +408,8 @@ impl World {
     pub fn observe(&self) {
         self.observe_start();
         self.observe_groups();
+        self.observe_states();
+        let refuses_producers = self.refuses_producers();
         let numbered: BTreeMap<u32, _> =
             self.lock().agents.iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let stepped = self.observe_steps(&numbered);
@@ -414,7 +425,7 @@ impl World {
         let knowing = numbered.iter().filter(|(_, node)| knows_all(node)).map(|(number, _)| *number).collect();
         readiness.see(now_ns(), health, &knowing, &numbered.keys().copied().collect(), size);
         let available = if size > 1 { availability.see(now_ns(), health, &numbered, size) } else { Ok(()) };
-        let all_served = served.see(now_ns(), health, availability.settled());
+        let all_served = served.see(now_ns(), health, availability.settled().filter(|_| !refuses_producers));
         let bounded = stalled_disk.see(now_ns(), health, &numbered, size, in_flight_bytes_max);
         let left = stalled_disk.take_left();
         let term = raft.term();
@@ -446,11 +457,30 @@ impl World {
         }
     }
 
+    /// Whether the leader may refuse a batch because producers have reached their limit.
+    fn refuses_producers(&self) -> bool {
+        self.leader().is_some_and(|(_, agent)| {
+            let monitor = agent.node().monitor();
+            monitor.state().producers.bytes() + PRODUCER_BYTES + PRODUCER_ROW_BYTES
+                > monitor.limits().producer_bytes / 4 * 3
+        })
+    }
+
+    fn observe_states(&self) {
+        for (number, agent) in self.agents() {
+            let seen = self.lock().same_state.see(number, agent.node().monitor().checkpoint());
+            if let (Err(what), false) = (seen, self.complained()) {
+                self.complain("same state", what);
+            }
+        }
+    }
+
     /// Checks the generations that the running nodes have applied.
     pub fn observe_groups(&self) {
         for (_, agent) in self.agents() {
             let (applied, _) = agent.node().monitor().groups();
-            let seen = applied.iter().try_for_each(|(name, group)| self.lock().groups.see(name, group.generation()));
+            let mut lasting = applied.iter().filter(|(name, _)| !name.starts_with(DELETED_GROUPS));
+            let seen = lasting.try_for_each(|(name, group)| self.lock().groups.see(name, group.generation()));
             if let (Err(what), false) = (seen, self.complained()) {
                 self.complain("groups", what);
             }

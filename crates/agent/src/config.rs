@@ -68,6 +68,8 @@ pub struct Config {
     pub kafka_partitions: u32,
     /// While this node leads, it deletes the groups that have had neither a member nor a commit for this long.
     pub group_retention: Duration,
+    /// How far the node lets topics, producers and groups grow while it leads. They follow from its memory.
+    pub state_limits: seedlog_log::StateLimits,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
@@ -122,6 +124,7 @@ impl Config {
             auto_create_topics: true,
             kafka_partitions: 1,
             group_retention: node.group_retention,
+            state_limits: node.limits,
             level: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
             limits: Limits::default(),
@@ -235,7 +238,7 @@ impl Config {
         check_range("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
         let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
         check_range("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
-        check_range("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::PARTITIONS_MAX as u64)?;
+        check_range("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::TOPIC_PARTITIONS_MAX.into())?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
         self.limits.check()?;
         // The largest possible call must fit.

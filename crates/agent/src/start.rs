@@ -283,6 +283,7 @@ fn node_config(config: &Config, identity: Identity, rpc_addr: String) -> NodeCon
         in_flight_bytes_max: config.in_flight_bytes_max,
         reserve_bytes: config.reserve_bytes,
         scrub_bytes_per_s: config.scrub_bytes_per_s,
+        limits: config.state_limits,
         group_retention: config.group_retention,
         scrub_pause: config.scrub_pause,
         node_name: config.node_name.clone(),

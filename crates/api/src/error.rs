@@ -107,6 +107,9 @@ errors! {
         "the disk is full: the request needs {wanted_bytes} bytes, {free_bytes} are free, and {reserve_bytes} must stay free"
     )]
     DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 } = "DISK_FULL", ResourceExhausted, 507;
+    /// Nothing was written. There is room again when other producers have been idle for 16 minutes.
+    #[error("the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
+    ProducerLimit { bytes: usize, max: usize } = "PRODUCER_LIMIT", ResourceExhausted, 507;
     /// The text does not have the form of a node's id.
     #[error("{id:?} is not a node id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
     BadServerId { id: String } = "BAD_SERVER_ID", InvalidArgument, 400;

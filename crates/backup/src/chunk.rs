@@ -10,9 +10,11 @@ use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, Position};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
-use seedlog_log::{Checkpoint, Entry, FeatureLevel, Outcome, put_frame, take_frames};
+use seedlog_log::{CHECKPOINTS_PER_SEGMENT, Checkpoint, Entry, FeatureLevel, Outcome, put_frame, take_frames};
 
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
+/// The usual size of a chunk. The next backup reads the last chunk again, to go on from its state.
+const CHUNK_BYTES: usize = 32 << 20;
 
 /// Entries of the log, and the fold before and after them.
 pub struct Chunk {
@@ -45,6 +47,7 @@ pub struct NewChunk {
     before: Position,
     pub after: Checkpoint,
     bytes: BytesMut,
+    checkpoint_bytes: usize,
 }
 
 impl NewChunk {
@@ -54,11 +57,12 @@ impl NewChunk {
         bytes.put_slice(&MAGIC);
         bytes.put_u32_le(checkpoint.len() as u32);
         bytes.put_slice(&checkpoint);
-        NewChunk { before: Position::from(&before), after: before, bytes }
+        NewChunk { before: Position::from(&before), after: before, bytes, checkpoint_bytes: checkpoint.len() }
     }
 
-    pub fn len(&self) -> usize {
-        self.bytes.len()
+    /// Like a segment, a chunk grows with its checkpoint.
+    pub fn is_full(&self) -> bool {
+        self.bytes.len() >= CHUNK_BYTES.max(CHECKPOINTS_PER_SEGMENT as usize * self.checkpoint_bytes)
     }
 
     /// # Errors

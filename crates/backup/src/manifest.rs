@@ -6,13 +6,15 @@ use bytes::Bytes;
 use seedlog_log::{Checkpoint, atomic_file};
 use serde::{Deserialize, Serialize};
 
-const MAGIC: [u8; 8] = *b"SLBACKU4";
+const MAGIC: [u8; 8] = *b"SLBACKU5";
 pub const CHUNK_SUFFIX: &str = ".chunk";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Manifest {
     /// 32 hex digits.
     pub cluster_id: String,
+    /// See [`seedlog_log::RAFT_GROUP`].
+    pub raft_group: u32,
     /// In the order of the log. If the log was trimmed between two backups, the entries between two chunks are missing.
     pub chunks: Vec<ChunkInfo>,
     /// `None` until the first backup is finished.

@@ -185,9 +185,10 @@ async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -
 /// Creates a log that begins after `before`.
 fn begin(disk: Arc<dyn Disk>, dir: &Path, before: &Checkpoint) -> Result<Writer, Error> {
     let salt = seedlog_runtime::rng("log salt").next_u64();
-    // A node of any size must be able to repair these segments.
+    // A node of any size must be able to repair these segments. A large checkpoint needs a large node anyway.
     let segment_bytes_max = Budget::MIN.segment_bytes();
-    let mut writer = seedlog_log::open(disk, dir, Config { salt, segment_bytes_max, ..Config::default() })?.writer;
+    let config = Config { salt, segment_bytes_max, grown_segment_bytes_max: 1 << 30, ..Config::default() };
+    let mut writer = seedlog_log::open(disk, dir, config)?.writer;
     if before.last.is_some() {
         writer.install(before)?.remove()?;
     }
@@ -225,7 +226,7 @@ mod tests {
             let after = Position { index: 1, records: 1, time_ms: 1_000 + ahead_ms };
             let chunks = vec![ChunkInfo { file: "0.chunk".into(), bytes: 1, before: Position::default(), after }];
             let finished = Some(Finished { chunks: 1, time_ms: 1_000 });
-            Manifest { cluster_id: String::new(), chunks, finished }.write(&mut target).await.unwrap();
+            Manifest { cluster_id: String::new(), raft_group: 0, chunks, finished }.write(&mut target).await.unwrap();
             let error = plan(&mut target, Some(Until::Time(500))).await.err().unwrap().to_string();
             assert!(error.contains(wanted), "{error}");
         }

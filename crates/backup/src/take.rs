@@ -8,11 +8,8 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
-use seedlog_log::{CheckedBytes, Entry, TopicInfo, take_frames};
+use seedlog_log::{CheckedBytes, Entry, RAFT_GROUP, ReceivedPieces, TopicInfo, take_frames};
 use seedlog_runtime::clock;
-
-/// The size at which a chunk is complete. The next backup reads the last chunk again, to go on from its state.
-const CHUNK_BYTES: usize = 32 << 20;
 
 /// A finished backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,14 +53,22 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         return Err(if confirmed { Error::Diverged { backup_end } } else { Error::Behind { backup_end, end_index } });
     }
 
-    let manifest = Manifest { cluster_id, ..manifest };
+    let manifest = Manifest { cluster_id, raft_group: RAFT_GROUP, ..manifest };
     if is_first {
         // So a chunk without a manifest proves that the manifest is lost.
         manifest.write(target).await?;
     }
     let gaps = unreported_gaps(target, &manifest).await?;
-    let mut copy =
-        Copy { target, manifest, last_entry, chunk: NewChunk::new(after), new_records: 0, new_bytes: 0, gaps };
+    let mut copy = Copy {
+        target,
+        manifest,
+        last_entry,
+        chunk: NewChunk::new(after),
+        new_records: 0,
+        new_bytes: 0,
+        gaps,
+        pieces: ReceivedPieces::default(),
+    };
     while let Some(answer) = answers.next().await {
         let answer = answer?;
         if !answer.checkpoint.is_empty() {
@@ -130,14 +135,18 @@ struct Copy<'a> {
     new_records: u64,
     new_bytes: u64,
     gaps: Gaps,
+    pieces: ReceivedPieces,
 }
 
 impl Copy<'_> {
     async fn add(&mut self, answer: BackupResponse) -> Result<(), Error> {
         let damaged = |what: &str| Error::Log { what: what.to_owned() };
         if !answer.checkpoint.is_empty() {
-            let checkpoint = CheckedBytes::received(answer.checkpoint, Some(answer.checkpoint_crc));
-            let checkpoint = checkpoint.ok_or_else(|| damaged("a checkpoint was damaged on the way"))?;
+            let piece = CheckedBytes::received(answer.checkpoint, Some(answer.checkpoint_crc));
+            let piece = piece.ok_or_else(|| damaged("a checkpoint was damaged on the way"))?;
+            let Some(checkpoint) = self.pieces.add(&piece).map_err(|bad| damaged(&bad.to_string()))? else {
+                return Ok(());
+            };
             let start = decode_checkpoint(&checkpoint).map_err(|what| Error::Log { what })?;
             self.last_entry = None;
             if start != self.chunk.after {
@@ -153,7 +162,7 @@ impl Copy<'_> {
         for entry in take_frames(answer.frames).map_err(damaged)? {
             self.add_entry(entry)?;
         }
-        if self.chunk.len() >= CHUNK_BYTES {
+        if self.chunk.is_full() {
             self.save().await?;
             self.manifest.write(self.target).await?;
         }

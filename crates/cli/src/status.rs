@@ -4,11 +4,12 @@ use crate::connect::{self, Connection, is_own, own_of};
 use crate::failure::{self, Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
+use crate::size::Size;
 use crate::table::{or_dash, table};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
-use seedlog_client::{Dialer, Error, GetServersResponse, Gossip, HeldBack, Liveness, Server};
+use seedlog_client::{Dialer, Error, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Server};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +36,8 @@ STATE      whether the node has answered this command and is ready; for a node w
            also what gossip reports
 
 All topics share the segments of one log, and a node removes only its oldest segments. If old records keep much
-space of deleted records in use, the command names their topics below the table.
+space of deleted records in use, the command names their topics below the table. It also warns there when
+topics, producers or consumer groups take 80 % of a limit, and when a node has less memory than the others.
 
 `seedlog cluster nodes` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
 list `members`, which has more values; null stands for an unknown value.
@@ -70,7 +72,8 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     let json = json!({ "is_well": is_well, "verdict": verdict, "members": shown });
     let held = held_back(&members)
         .map_or_else(String::new, |it| format!("\nSpace is held back: {}.\nWhat to do: {}.\n", it.what, it.advice));
-    output::result(format, &json, &format!("{verdict}\n\n{}{held}", as_text(&members)))?;
+    let limits = limit_warnings(&members);
+    output::result(format, &json, &format!("{verdict}\n\n{}{held}{limits}", as_text(&members)))?;
     for warning in members.iter().filter_map(|member| slow_disk(member, &members)) {
         eprintln!("seedlog: {warning}");
     }
@@ -303,6 +306,28 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
     })
 }
 
+/// Any member can become the leader, so the limits of the one with the least memory count.
+fn limit_warnings(members: &[Member]) -> String {
+    let answers = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
+    let most_bytes = answers.clone().map(|own| own.memory_bytes).max().unwrap_or(0);
+    let mut text = String::new();
+    // The default follows the machine, and equal machines report slightly different sizes.
+    for small in answers.clone().filter(|own| own.memory_bytes < most_bytes / 10 * 9) {
+        text += &format!(
+            "\n{} has less memory than another node ({} of {}), so the limits are lower while it leads.\n",
+            small.name,
+            Size(small.memory_bytes),
+            Size(most_bytes)
+        );
+    }
+    for warning in
+        answers.min_by_key(|own| (own.memory_bytes, !own.is_leader)).iter().flat_map(|own| &own.limit_warnings)
+    {
+        text += &format!("\nNear a limit: {}.\nWhat to do: {}.\n", warning.what, warning.advice);
+    }
+    text
+}
+
 /// Only the leader reports this.
 fn held_back(members: &[Member]) -> Option<&HeldBack> {
     members.iter().filter(|member| member.is_member()).find_map(|member| member.own.as_ref().ok()?.held_back.as_ref())
@@ -333,6 +358,7 @@ fn as_json(member: &Member) -> Value {
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
     let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
+    let warning = |it: &LimitWarning| json!({ "limit": it.limit, "used": it.used, "max": it.max, "what": it.what });
     json!({
         "id": listed.id,
         "name": listed.name,
@@ -350,6 +376,8 @@ fn as_json(member: &Member) -> Value {
         "kept_records": own.map(|own| own.kept_records),
         "appended_records": own.map(|own| own.appended_records),
         "held_back": own.and_then(|own| own.held_back.as_ref()).map(held),
+        "memory_bytes": own.map(|own| own.memory_bytes),
+        "limit_warnings": own.map(|own| own.limit_warnings.iter().map(warning).collect::<Vec<_>>()),
         "last_index": own.map(|own| own.last_index),
         "committed_index": own.map(|own| own.committed_index),
         "applied_index": own.map(|own| own.applied_index),

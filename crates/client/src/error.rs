@@ -93,6 +93,7 @@ impl Error {
                     | ApiError::ShuttingDown
                     | ApiError::OutcomeUnknown
                     | ApiError::DiskFull { .. }
+                    | ApiError::ProducerLimit { .. }
                     | ApiError::Internal { .. }
             ),
             Error::Status { code, .. } => matches!(

@@ -75,8 +75,17 @@ impl Client {
     /// # Errors
     /// Any [`Error`]. The call changes nothing.
     pub async fn list_topics(&self) -> Result<ListTopicsResponse, Error> {
-        let call = |request| async { self.admin.clone().list_topics(request).await };
-        self.unary(ListTopicsRequest {}, call).await
+        let mut topics: Vec<Topic> = Vec::new();
+        loop {
+            let after = topics.last().map(|last| last.name.clone()).unwrap_or_default();
+            let call = |request| async { self.admin.clone().list_topics(request).await };
+            let page = self.unary(ListTopicsRequest { after }, call).await?;
+            let has_more = page.has_more && !page.topics.is_empty();
+            topics.extend(page.topics);
+            if !has_more {
+                return Ok(ListTopicsResponse { topics, ..page });
+            }
+        }
     }
 
     /// Returns the id, the partitions and the settings of the topic.

@@ -1,7 +1,7 @@
 //! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to answer a request.
 
 use crate::message::{Request, Response};
-use seedlog_log::{BadGroup, GroupChange, Groups, Topics};
+use seedlog_log::{BadGroup, GroupChange, Groups, Growth, StateLimits, Topics};
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -46,10 +46,16 @@ pub(crate) struct Context<'a, R> {
     pub now: Duration,
     pub log: &'a Groups,
     pub topics: &'a Topics,
+    pub limits: StateLimits,
     pub actions: &'a mut Vec<Action<R>>,
 }
 
 impl<R> Context<'_, R> {
+    /// Checks that the group may have `bytes` in the log beside its present offsets.
+    pub fn check_size(&self, bytes: usize) -> Result<(), BadGroup> {
+        self.limits.admit_group(self.log, self.name, bytes, Growth::default()).map(drop)
+    }
+
     /// Does nothing if no request waits.
     pub fn answer(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
         self.actions.extend(waiting.map(|reply| Action::Answer(reply, response())));

@@ -6,13 +6,13 @@ use crate::join::OFFER_LASTS;
 use crate::message::{Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::HeartbeatResponse;
-use seedlog_log::{Generation, Groups, State};
+use seedlog_log::{Generation, Groups, State, StateLimits};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Above this memory, a group takes a join only within its share.
-const BYTES_MAX: usize = 16 << 20;
+/// Above this memory, a group takes a join only within its share. A node with much memory allows more.
+const BYTES_MAX_LEAST: usize = 16 << 20;
 /// The share of a group is this multiple of its space in the log, plus [`SHARE_BYTES_MIN`]. A new group has none.
 const SHARE: usize = 8;
 const SHARE_BYTES_MIN: usize = 4096;
@@ -22,14 +22,16 @@ pub struct Coordinator<R> {
     /// Each group with its memory after its last change.
     groups: BTreeMap<String, (Group<R>, usize)>,
     bytes: usize,
+    limits: StateLimits,
     waiting_for_joins: Arc<BTreeSet<String>>,
 }
 
 impl<R> Coordinator<R> {
     /// `log` must include all generations of earlier leaders. The time begins at 0.
-    pub fn new(log: &Groups) -> Coordinator<R> {
-        let mut coordinator = Coordinator { groups: BTreeMap::new(), bytes: 0, waiting_for_joins: Arc::default() };
-        for (name, stored) in log.iter() {
+    pub fn new(log: &Groups, limits: StateLimits) -> Coordinator<R> {
+        let mut coordinator =
+            Coordinator { groups: BTreeMap::new(), bytes: 0, limits, waiting_for_joins: Arc::default() };
+        for (name, stored) in log.iter().filter(|(_, group)| !group.generation().members.is_empty()) {
             coordinator.put(name, Group::new(stored.generation().clone(), Duration::ZERO));
         }
         coordinator
@@ -55,7 +57,14 @@ impl<R> Coordinator<R> {
         };
         let mut event = Some(event);
         for name in &names {
-            let context = &mut Context { name, now, log: &log.groups, topics: &log.topics, actions: &mut actions };
+            let context = &mut Context {
+                name,
+                now,
+                log: &log.groups,
+                topics: &log.topics,
+                limits: self.limits,
+                actions: &mut actions,
+            };
             self.handle_for(event.take().unwrap_or(Event::Tick), context);
         }
         actions
@@ -63,9 +72,10 @@ impl<R> Coordinator<R> {
 
     fn handle_for(&mut self, event: Event<R>, context: &mut Context<'_, R>) {
         let all_bytes = self.bytes;
+        let bytes_max = BYTES_MAX_LEAST.max(2 * self.limits.group_bytes);
         let (mut group, bytes) = self.take(context);
         let leave_bytes = match &event {
-            Event::Request(leave @ Request::Leave(_), _) => Some(leave.bytes()).filter(|_| all_bytes <= BYTES_MAX),
+            Event::Request(leave @ Request::Leave(_), _) => Some(leave.bytes()).filter(|_| all_bytes <= bytes_max),
             _ => None,
         };
         match event {
@@ -84,8 +94,8 @@ impl<R> Coordinator<R> {
                 let sent: usize = request.protocols.iter().map(|it| it.name.len() + it.subscription.len()).sum();
                 let is_stored = group.stored.member(&request.member_id).is_some_and(|it| sent <= 4 * it.bytes());
                 let share = context.log.get(context.name).map_or(0, |it| SHARE * it.reserved_bytes + SHARE_BYTES_MIN);
-                if all_bytes > BYTES_MAX && !is_stored && bytes + sent > share {
-                    let reason = format!("the members of all groups take {all_bytes} bytes, the limit is {BYTES_MAX}");
+                if all_bytes > bytes_max && !is_stored && bytes + sent > share {
+                    let reason = format!("the members of all groups take {all_bytes} bytes, the limit is {bytes_max}");
                     context.answer(Some(reply), || Response::join_error(ErrorCode::COORDINATOR_NOT_AVAILABLE, reason));
                 } else {
                     group.join(request, client, reply, context);

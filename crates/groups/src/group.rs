@@ -4,10 +4,11 @@ use crate::action::{Action, Context};
 use crate::join::MEMBERS_MAX;
 use crate::message::{Response, code_of};
 use crate::session::Session;
+use crate::size::Forecast;
 use bytes::Bytes;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, LeftMember, SyncGroupRequest};
-use seedlog_log::{BadGroup, Generation, GroupChange};
+use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ pub(crate) struct Group<R> {
     /// When the wait for the joins began, or that for the assignments.
     pub waits_since: Duration,
     pub is_proposing: bool,
+    pub forecast: Forecast,
     /// A member gets its answer when the log knows that it is gone. So neither a new leader nor its next command finds it.
     leaving: Vec<(R, LeaveGroupResponse)>,
     pub leaving_bytes: usize,
@@ -41,6 +43,7 @@ impl<R> Group<R> {
             offered_ids: BTreeMap::new(),
             waits_since: now,
             is_proposing: false,
+            forecast: Forecast::default(),
             leaving: Vec::new(),
             leaving_bytes: 0,
         }
@@ -48,7 +51,8 @@ impl<R> Group<R> {
 
     /// Whether the coordinator can forget the group.
     pub fn is_idle(&self) -> bool {
-        self.sessions.is_empty() && self.offered_ids.is_empty() && self.stored.members.is_empty() && !self.is_proposing
+        let has_no_member = self.sessions.is_empty() && self.offered_ids.is_empty() && self.stored.members.is_empty();
+        has_no_member && !self.is_proposing && !self.forecast.knows_assignments()
     }
 
     /// The id of the static member with this instance id.
@@ -118,11 +122,39 @@ impl<R> Group<R> {
             assignments.into_iter().map(|it| (it.member_id, it.assignment)).collect();
         let assignments: Vec<Vec<u8>> =
             self.stored.members.iter().map(|member| given.remove(&member.id).unwrap_or_default().into()).collect();
-        let bytes = self.stored.bytes() + assignments.iter().map(Vec::len).sum::<usize>();
-        match context.log.check_size(context.name, bytes) {
-            Ok(_) => self.propose(GroupChange::Assign { generation: self.stored.number, assignments }, context),
-            Err(refusal) => self.expel(&member_id, code_of(refusal), &refusal.to_string(), context),
+        let bytes: usize = assignments.iter().map(Vec::len).sum();
+        match context.check_size(self.stored.bytes() + bytes) {
+            Ok(()) => self.propose(GroupChange::Assign { generation: self.stored.number, assignments }, context),
+            Err(refusal) => {
+                self.forecast.note_assignments(bytes.div_ceil(assignments.len().max(1)), context.now);
+                self.shrink(refusal, context);
+            }
         }
+    }
+
+    /// The log has no space for the group. Removes members until the others are expected to fit, first those that have
+    /// grown the most. When they join again, they are refused without a rebalance.
+    pub fn shrink(&mut self, refusal: BadGroup, context: &mut Context<'_, R>) {
+        loop {
+            let growth = |(id, session): &(&String, &Session<R>)| {
+                session.stored_bytes().saturating_sub(self.stored.member(id).map_or(0, GroupMember::bytes))
+            };
+            let Some(id) = self.sessions.iter().max_by_key(growth).map(|(id, _)| id.clone()) else { return };
+            self.expel(&id, code_of(refusal), &refusal.to_string(), context);
+            let is_settled = self.stored.is_assigned && !self.has_new_members();
+            if is_settled || context.check_size(self.expected_bytes(context)).is_ok() {
+                return;
+            }
+        }
+    }
+
+    pub fn has_new_members(&self) -> bool {
+        self.sessions.keys().any(|id| self.stored.member(id).is_none())
+    }
+
+    /// See [`Forecast::bytes`].
+    pub fn expected_bytes(&self, context: &Context<'_, R>) -> usize {
+        self.forecast.bytes(self.sessions.values(), &self.protocol_type, context)
     }
 
     /// `bytes` is the memory of the answer. Without memory for it, the answer does not wait for the log.

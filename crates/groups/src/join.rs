@@ -71,7 +71,7 @@ impl<R> Group<R> {
         let session =
             Session { member, subscriptions, last_seen: context.now, joining: None, syncing: None, is_restarted };
         self.check_protocols(&session.member, &request.protocol_type)?;
-        self.check_size(&session, context).map_err(refused)?;
+        self.check_size(&session, &request.protocol_type, context).map_err(refused)?;
         // The group adds the member at its second join, so a lost first response leaves no member without a client.
         if is_new && client.joins_twice && !is_restarted {
             let member_id = session.member.id;
@@ -110,13 +110,27 @@ impl<R> Group<R> {
     }
 
     /// A member that is too large must not start a rebalance.
-    fn check_size(&self, session: &Session<R>, context: &Context<'_, R>) -> Result<(), BadGroup> {
+    fn check_size(
+        &mut self,
+        session: &Session<R>,
+        protocol_type: &str,
+        context: &Context<'_, R>,
+    ) -> Result<(), BadGroup> {
         if self.others(&session.member).count() >= MEMBERS_MAX {
             return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
         }
-        let members: usize = self.others(&session.member).chain([session]).map(Session::stored_bytes).sum();
-        let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
-        context.log.check_size(context.name, members + assignments).map(drop)
+        let forecast = self.forecast.with(session, protocol_type, context.topics);
+        let sessions = self.others(&session.member).chain([session]);
+        let is_replacement = self.instance(session.member.instance_id.as_deref()).is_some();
+        let bytes = if is_replacement || self.stored.member(&session.member.id).is_some() {
+            let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
+            assignments + sessions.map(Session::stored_bytes).sum::<usize>()
+        } else {
+            forecast.bytes(sessions, protocol_type, context)
+        };
+        context.check_size(bytes)?;
+        self.forecast = forecast;
+        Ok(())
     }
 
     /// About the memory of the group.

@@ -20,6 +20,7 @@ mod join;
 mod message;
 mod rebalance;
 mod session;
+mod size;
 #[cfg(test)]
 mod tests;
 

@@ -2,13 +2,13 @@
 
 use crate::action::Context;
 use crate::group::Group;
-use crate::message::{Response, code_of};
+use crate::message::Response;
 use crate::session::Session;
 use bytes::Bytes;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Assignment, Subscription};
 use seedlog_kafka::messages::{JoinGroupResponse, JoinedMember, SyncGroupResponse};
-use seedlog_log::{BadGroup, Generation, GroupChange, GroupMember, Topics};
+use seedlog_log::{Generation, GroupChange, GroupMember, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -20,6 +20,9 @@ impl<R> Group<R> {
     pub fn expire(&mut self, context: &mut Context<'_, R>) -> bool {
         let (now, offered) = (context.now, self.offered_ids.len());
         self.offered_ids.retain(|_, until| now < *until);
+        if self.sessions.is_empty() {
+            self.forecast.expire(now);
+        }
         let longest = self.sessions.values().map(|session| session.member.rebalance_timeout_ms).max();
         let is_late =
             !self.is_proposing && now >= self.waits_since + Duration::from_millis(longest.unwrap_or(0).into());
@@ -60,7 +63,7 @@ impl<R> Group<R> {
             self.is_rebalancing = false;
             if !self.sessions.is_empty() || !self.stored.members.is_empty() {
                 self.sessions.values_mut().for_each(|session| session.is_restarted = false);
-                return self.propose(GroupChange::BeginGeneration(self.next_generation()), context);
+                return self.propose(GroupChange::BeginGeneration(self.next_generation(context)), context);
             }
         }
         let has_session =
@@ -107,7 +110,7 @@ impl<R> Group<R> {
     }
 
     /// The protocol is the one that most members prefer, of those that all support.
-    fn next_generation(&self) -> Generation {
+    fn next_generation(&self, context: &Context<'_, R>) -> Generation {
         let first = self.sessions.values().next().map_or(&[][..], |first| &first.member.protocols);
         let common: Vec<_> = first.iter().filter(|name| self.sessions.values().all(|it| it.supports(name))).collect();
         let votes = |name: &&&String| {
@@ -123,6 +126,7 @@ impl<R> Group<R> {
             leader: leader.map(|(id, _)| id.clone()).unwrap_or_default(),
             members: self.sessions.values().map(|session| session.stored(protocol)).collect(),
             is_assigned: false,
+            expected_bytes: if self.has_new_members() { self.expected_bytes(context) } else { 0 },
         }
     }
 
@@ -157,16 +161,6 @@ impl<R> Group<R> {
         if let Some((session, old)) = restarted.and_then(|session| Some((session, self.predecessor(session)?))) {
             let (generation, old_id, member) = (stored.number, old.id.clone(), session.stored(&stored.protocol));
             self.propose(GroupChange::ReplaceMember { generation, old_id, member }, context);
-        }
-    }
-
-    /// Another group has taken the space since the members were admitted. The member that has grown the most must go.
-    pub fn shrink(&mut self, refusal: BadGroup, context: &mut Context<'_, R>) {
-        let growth = |(id, session): &(&String, &Session<R>)| {
-            session.stored_bytes().saturating_sub(self.stored.member(id).map_or(0, GroupMember::bytes))
-        };
-        if let Some(id) = self.sessions.iter().max_by_key(growth).map(|(id, _)| id.clone()) {
-            self.expel(&id, code_of(refusal), &refusal.to_string(), context);
         }
     }
 }

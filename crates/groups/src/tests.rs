@@ -3,11 +3,20 @@ use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::*;
-use seedlog_log::{Command, Entry, EntryId, GroupChange, Kind, Outcome, Refusal, State};
+use seedlog_log::{Command, Entry, EntryId, GroupChange, Kind, Outcome, Refusal, State, StateLimits};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const SESSION: Duration = Duration::from_secs(10);
+const LIMITS: StateLimits = StateLimits {
+    topics: 10,
+    partitions: 10,
+    producer_bytes: 0,
+    producer_idle_ms: 0,
+    groups: 2000,
+    group_bytes: 2_000_000,
+    extents: 0,
+};
 
 /// A coordinator and its log, with the group `g`. The reply of a request is the id of its member.
 struct Cluster {
@@ -22,7 +31,7 @@ impl Cluster {
     /// The members have their ids as their assignments, in generation `ids.len()`.
     fn with(ids: &[&'static str], instance: Option<&str>) -> Cluster {
         let log = State::default();
-        let coordinator = Coordinator::new(&log.groups);
+        let coordinator = Coordinator::new(&log.groups, LIMITS);
         let mut cluster = Cluster { coordinator, log, now: Duration::ZERO, proposed: None, answers: BTreeMap::new() };
         for (count, id) in (1..).zip(ids) {
             cluster.join(id, true, instance.filter(|_| count == 1), "t");
@@ -153,7 +162,7 @@ fn a_member_gets_its_assignment_although_the_next_rebalance_has_begun() {
 #[test]
 fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session() {
     let mut cluster = Cluster::with(&["a", "b"], None);
-    cluster.coordinator = Coordinator::new(&cluster.log.groups);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS);
     cluster.pass(SESSION * 9 / 10);
     assert_eq!((cluster.heartbeat("a", 2), &cluster.proposed), (ErrorCode::NONE, &None));
     cluster.pass(SESSION / 10);
@@ -237,7 +246,7 @@ fn a_new_leader_does_not_wait_for_a_member_that_has_left() {
     assert!(cluster.answers.is_empty());
     cluster.apply();
     assert_eq!(cluster.answers["b"].error(), ErrorCode::NONE);
-    cluster.coordinator = Coordinator::new(&cluster.log.groups);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS);
     assert_eq!(cluster.heartbeat("a", 2), ErrorCode::REBALANCE_IN_PROGRESS);
     cluster.join("a", false, None, "t");
     cluster.apply();
@@ -289,4 +298,29 @@ fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
         assert!(refused.error == code && refused.protocol.contains(reason), "{refused:?}");
         assert_eq!(cluster.heartbeat("a", 1), ErrorCode::NONE);
     }
+}
+
+#[test]
+fn assignments_that_do_not_fit_cost_a_member_its_place_and_its_return_starts_no_rebalance() {
+    let mut cluster = Cluster::with(&["a", "b"], None);
+    ["a", "b"].into_iter().for_each(|id| cluster.join(id, false, None, "t"));
+    cluster.apply();
+    let large = |id: &str| MemberAssignment { member_id: id.into(), assignment: vec![0; 300_000].into() };
+    let sync = |generation, assignments| {
+        let member_id = "a".into();
+        Request::Sync(SyncGroupRequest { group: "g".into(), generation, member_id, assignments, ..Default::default() })
+    };
+    cluster.send("a", sync(3, vec![large("a"), large("b")]));
+    assert_eq!(cluster.answers["a"].error(), ErrorCode::REBALANCE_IN_PROGRESS);
+    cluster.apply();
+
+    cluster.join("a", false, None, "t");
+    cluster.apply();
+    cluster.send("a", sync(4, vec![large("a")]));
+    cluster.apply();
+    assert_eq!(cluster.answers["a"].error(), ErrorCode::NONE);
+
+    cluster.join("b", true, None, "t");
+    assert_eq!(cluster.answers["b"].error(), ErrorCode::GROUP_MAX_SIZE_REACHED);
+    assert_eq!(cluster.heartbeat("a", 4), ErrorCode::NONE);
 }

@@ -17,7 +17,7 @@
 use bytes::Bytes;
 
 /// The most array elements and tagged fields in a request. That is enough to change each setting of each topic, as
-/// MirrorMaker does.
+/// MirrorMaker does. A node allows so many for each GiB of its memory.
 pub const ELEMENTS_MAX: usize = 40_000;
 
 /// Why bytes are no valid message.
@@ -108,6 +108,11 @@ impl<'a> Decoder<'a> {
     /// Accepts at most [`ELEMENTS_MAX`] elements, because an element is much larger in memory than on the wire.
     pub fn of_request(bytes: &'a [u8], version: Version) -> Decoder<'a> {
         Decoder { rest: bytes, version, elements: 0, elements_max: ELEMENTS_MAX }
+    }
+
+    /// Accepts at most `elements_max` elements.
+    pub fn with_limit(self, elements_max: usize) -> Decoder<'a> {
+        Decoder { elements_max, ..self }
     }
 
     /// Accepts at most one element for each byte.

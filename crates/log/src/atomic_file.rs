@@ -1,17 +1,18 @@
-//! Small files that are always replaced as a whole, such as `vote`, `start`, `identity`, and the `.state` of a segment.
+//! Files that are always replaced as a whole, such as `vote`, `start`, `identity`, and the `.state` of a segment.
 //!
 //! ```text
 //! | magic 8 bytes | length of the body u32 | CRC-32C of magic, length and body u32 | body |
 //! ```
 
 use crate::error::OpenError;
-use crate::segment::format::crc32c;
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// No such file comes near this size. If a file is larger, it is damaged, and its bytes are not read.
-const BODY_BYTES_MAX: u64 = 16 << 20;
+pub(crate) const HEADER_BYTES: usize = 16;
+/// A larger file is read only if its header confirms the length, so that damage cannot exhaust the memory.
+const SMALL_BYTES_MAX: u64 = 1 << 20;
+const WRONG_LENGTH: &str = "its length does not match its header";
 
 /// Creates or replaces the file at `path`, durably. After a crash, the file contains either the old body or the new
 /// one.
@@ -55,15 +56,18 @@ fn read_any(disk: &dyn Disk, path: &Path, magic: Option<[u8; 8]>) -> Result<Opti
         file => file.map_err(io)?,
     };
     let length = file.len().map_err(io)?;
-    if length > BODY_BYTES_MAX {
-        return Err(OpenError::DamagedFile { path: path.to_owned(), what: "it is too long" });
+    if length > SMALL_BYTES_MAX {
+        let mut body_bytes = [0; 4];
+        file.read_exact_at(&mut body_bytes, 8).map_err(io)?;
+        if length != HEADER_BYTES as u64 + u64::from(u32::from_le_bytes(body_bytes)) {
+            return Err(OpenError::DamagedFile { path: path.to_owned(), what: WRONG_LENGTH });
+        }
     }
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, 0).map_err(io)?;
-    match decode(magic, &bytes) {
-        Ok(body) => Ok(Some(body.to_vec())),
-        Err(what) => Err(OpenError::DamagedFile { path: path.to_owned(), what }),
-    }
+    decode(magic, &bytes).map_err(|what| OpenError::DamagedFile { path: path.to_owned(), what })?;
+    bytes.drain(..HEADER_BYTES);
+    Ok(Some(bytes))
 }
 
 /// The file that [`replace`] writes before it renames it. No code reads such a file, and it can be removed at any time.
@@ -83,9 +87,10 @@ pub fn encode(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
 }
 
 fn crc(head: &[u8], body: &[u8]) -> u32 {
-    let mut covered = head.to_vec();
-    covered.extend_from_slice(body);
-    crc32c(&covered)
+    let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+    digest.update(head);
+    digest.update(body);
+    digest.finalize() as u32
 }
 
 /// The body of a file with these bytes, whatever its magic is if `magic` is `None`.
@@ -99,7 +104,7 @@ pub fn decode(magic: Option<[u8; 8]>, bytes: &[u8]) -> Result<&[u8], &'static st
         return Err("it is another kind of file");
     }
     if head[8..] != (body.len() as u32).to_le_bytes() {
-        return Err("its length does not match its header");
+        return Err(WRONG_LENGTH);
     }
     if stored != crc(head, body).to_le_bytes() {
         return Err("its checksum does not match");

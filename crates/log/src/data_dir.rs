@@ -2,7 +2,7 @@
 
 use crate::atomic_file;
 use crate::error::OpenError;
-use crate::identity::Identity;
+use crate::identity::{Identity, RAFT_GROUP};
 use seedlog_runtime::disk::{Disk, Lock};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLIDENT1";
 /// The number of the data format. This version reads no other one. Any change of a file's bytes needs a new number.
-const FORMAT: u32 = 7;
+const FORMAT: u32 = 8;
 
 /// A data directory that this process uses. The directory stays locked until this value is dropped.
 ///
@@ -182,7 +182,7 @@ impl DataDir {
 
     /// The directory of the log in the data directory `root`.
     pub fn group_dir_of(root: &Path) -> PathBuf {
-        root.join("groups").join("0")
+        root.join("groups").join(RAFT_GROUP.to_string())
     }
 }
 

@@ -6,10 +6,10 @@
 
 use crate::chunk::{Chunk, has_record, lacks_record};
 use crate::error::ReadError;
-use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{Frame, FrameHeader};
+use crate::segments::first_without;
 use crate::state::batch::Append;
 use crate::state::extents::Location;
 use crate::state::partition::PartitionId;
@@ -17,6 +17,11 @@ use bytes::Bytes;
 use seedlog_records::Batch;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A read of a quiet partition opens a segment for each few records. Each segment counts as so many bytes of its limit.
+const SEGMENT_COST_BYTES: usize = 16 << 10;
+/// A read may always visit so many segments.
+const SEGMENTS_MIN: usize = 16;
 
 /// A batch as its producer wrote it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +72,8 @@ impl Reader {
             }
         };
         let location = location.into();
-        let mut frames = self.record_frames(&location, from_offset..end_offset, bytes_max)?;
+        let segments_max = (bytes_max / SEGMENT_COST_BYTES).max(SEGMENTS_MIN);
+        let mut frames = self.record_frames(&location, from_offset..end_offset, bytes_max, segments_max)?;
         // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame can
         // be a whole extent, whatever `bytes_max` is.
         let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
@@ -78,16 +84,18 @@ impl Reader {
         Ok(frames.into_iter().map(stored).collect())
     }
 
-    /// The frames of [`Reader::batches`].
+    /// The frames of [`Reader::batches`], from at most `segments_max` segments or extents.
     pub(crate) fn record_frames(
         &self,
         location: &Location,
         Range { start: mut offset, end: end_offset }: Range<u64>,
         bytes_max: usize,
+        mut segments_max: usize,
     ) -> Result<Vec<Frame>, ReadError> {
         let (mut out, mut bytes, partition) = (Vec::new(), 0, location.partition);
         let mut segment_end = None;
-        while offset < end_offset {
+        while offset < end_offset && segments_max > 0 {
+            segments_max -= 1;
             let (mut frames, first) = match location.relocated(offset) {
                 Some(extents) => {
                     let frames = self.relocated(partition, extents, offset..end_offset, bytes_max - bytes)?;
@@ -101,11 +109,7 @@ impl Reader {
                         let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
                         Ok(frames.next(self, offset)?.map(|first| (Source::InPlace(frames), Some(first))))
                     };
-                    let guess = segment_end.take().and_then(|index| self.row_in_segment_at(index, partition, offset));
-                    match guess.and_then(|(segment, row)| read(&segment, row).ok()?) {
-                        Some(found) => found,
-                        None => self.find(partition, offset, read)?,
-                    }
+                    self.find(partition, offset, segment_end, read)?
                 }
             };
             let mut next = first;
@@ -133,13 +137,6 @@ impl Reader {
         Ok(out)
     }
 
-    /// The probable row of a record in the segment with the entry `index`. A read that continues in the next segment
-    /// needs no offset table. With thousands of partitions, the cache has few tables, and each takes milliseconds to load.
-    fn row_in_segment_at(&self, index: u64, partition: PartitionId, offset: u64) -> Option<(Arc<Segment>, u32)> {
-        let segment = self.segments.find(|segment| segment.first_index <= index).ok()??;
-        row_of(&segment, partition, offset).map(|row| (segment, row))
-    }
-
     /// The first of the partition's `offsets` whose record was appended at or after `time_ms` (milliseconds since 1970),
     /// or the end of `offsets`. Append times never decrease.
     ///
@@ -154,24 +151,6 @@ impl Reader {
         self.skip_while(&location.into(), offsets, |header| header.time_ms < time_ms)
     }
 
-    /// An offset before which all records of the partition have smaller timestamps than `timestamp_ms`. It is the start
-    /// of the segment or the extent that has the first other record. Only segments that began by the entry `index` count.
-    ///
-    /// # Errors
-    /// If an offset table can neither be read nor computed.
-    pub fn timestamp_point(&self, location: &Location, index: u64, timestamp_ms: u64) -> Result<u64, ReadError> {
-        let (partition, spans) = (location.partition, location.extents.iter().flat_map(|extents| extents.spans()));
-        let earlier = spans.take_while(|(extent, ..)| extent.timestamp_ms_max < timestamp_ms);
-        let by_extents = earlier.last().map_or(0, |(_, offsets, _)| offsets.end);
-        self.segments.with_table(|table| {
-            let is_before = |offsets: &OffsetTable| offsets.end(partition).timestamp_ms_max < timestamp_ms;
-            match self.segments.count_while(table, table.begun_by(index), usize::MAX, is_before)? {
-                0 => Ok(by_extents),
-                before => Ok(by_extents.max(self.segments.offset_table(table, before - 1)?.end(partition).next_offset)),
-            }
-        })
-    }
-
     /// A binary search for the first of `offsets` whose frame does not satisfy `is_before`.
     pub(crate) fn skip_while(
         &self,
@@ -182,10 +161,7 @@ impl Reader {
         // The first offset is the most common answer.
         let (mut low, mut high, mut offset) = (offsets.start, offsets.end, offsets.start);
         while low < high {
-            let header = match location.relocated(offset) {
-                Some(extents) => self.relocated(location.partition, extents, offset..offset + 1, 0)?[0].header,
-                None => self.in_place(location.partition, offset)?.0,
-            };
+            let header = self.header_of(location, offset)?;
             match is_before(&header) {
                 true => low = header.placement.next_offset(),
                 false => high = header.placement.first_offset,
@@ -195,30 +171,42 @@ impl Reader {
         Ok(low.min(offsets.end))
     }
 
+    /// The header of the frame with a record, wherever it is now.
+    pub(crate) fn header_of(&self, location: &Location, offset: u64) -> Result<FrameHeader, ReadError> {
+        Ok(match location.relocated(offset) {
+            Some(extents) => self.relocated(location.partition, extents, offset..offset + 1, 0)?[0].header,
+            None => self.in_place(location.partition, offset)?.0,
+        })
+    }
+
     /// The header of the frame that has appended a record, its segment and its row.
     pub(crate) fn in_place(
         &self,
         partition: PartitionId,
         offset: u64,
     ) -> Result<(FrameHeader, Arc<Segment>, u32), ReadError> {
-        self.find(partition, offset, |segment, row| {
+        self.find(partition, offset, None, |segment, row| {
             let header = Chunk::header(segment, row)?.filter(|header| header.placement.holds(partition, offset));
             Ok(header.map(|header| (header, segment.clone(), row)))
         })
     }
 
-    /// Passes the segment and the row of a record to `read`, which returns `None` if the frame is another one.
+    /// Passes the segment and the row of a record to `read`, which returns `None` if the frame is another one. A read
+    /// that continues passes the index after its last segment as `near_index`.
     fn find<T>(
         &self,
         partition: PartitionId,
         offset: u64,
+        near_index: Option<u64>,
         read: impl Fn(&Arc<Segment>, u32) -> Result<Option<T>, ReadError>,
     ) -> Result<T, ReadError> {
         self.segments.with_table(|table| {
             let trimmed = || ReadError::Trimmed { offset, first_offset: self.first_offset_kept(partition) };
             // Most reads are in the newest segment.
             let all = table.segments.len();
-            let begun = self.segments.count_while(table, all, all - 1, |it| it.end(partition).next_offset <= offset)?;
+            let guess = near_index.and_then(|index| table.find(index)).unwrap_or(all);
+            let begins_before = |at| Ok(self.segments.end_before(table, at, partition)?.next_offset <= offset);
+            let begun = first_without(0..all, guess, begins_before)?;
             let first_index = table.segments[..begun].last().ok_or_else(trimmed)?.first_index;
             let segment = self.segments.find(|segment| segment.first_index <= first_index)?.ok_or_else(trimmed)?;
             let by_rows = || row_of(&segment, partition, offset).map_or(Ok(None), |row| read(&segment, row));
@@ -237,7 +225,9 @@ fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32>
     let (mut low, mut high, mut found) = (0, segment.written(), None);
     let mut middle = high.checked_sub(1)?;
     while low < high {
-        match (low..=middle).map(|at| (at, segment.index.get(at))).rfind(|(_, row)| row.partition == partition) {
+        let own = (low..=middle).rfind(|at| segment.index.partition(*at) == partition);
+        match own.map(|at| (at, segment.index.get(at))) {
+            Some((at, row)) if row.first_offset == offset => return Some(at),
             Some((at, row)) if row.first_offset > offset => high = at,
             earlier => (low, found) = (middle + 1, earlier.map(|(at, _)| at).or(found)),
         }
@@ -275,9 +265,11 @@ impl Frames {
     }
 
     fn next_run(&self) -> Option<Range<u32>> {
-        let mut rows = (self.run.end..self.segment.written()).map(|at| (at, self.segment.index.get(at)));
-        let (start, first) = rows.find(|(_, row)| row.partition == self.partition)?;
-        let further = rows.take_while(|(_, row)| {
+        let index = &self.segment.index;
+        let mut rows = self.run.end..self.segment.written();
+        let start = rows.find(|at| index.partition(*at) == self.partition)?;
+        let first = index.get(start);
+        let further = rows.map(|at| index.get(at)).take_while(|row| {
             let is_near = row.position.saturating_sub(first.position) < self.bytes_max as u64;
             is_near && row.partition == self.partition && row.first_offset < self.end_offset
         });

@@ -7,15 +7,17 @@
 //!
 //! - `.store` contains the entries and is the truth. [`segment::format`] draws its bytes.
 //! - `.index` contains the position of each entry. It is a hint: readers check each row against the store.
-//! - `.state` contains the checkpoint before the first entry.
+//! - `.state` contains the checkpoint before the first entry, and the offset table, with which reads find a segment.
 
 pub mod atomic_file;
+mod by_time;
 mod change_owner;
 mod check;
 mod chunk;
 mod compare;
 mod config;
 mod data_dir;
+mod deferred;
 mod error;
 mod find;
 #[cfg(any(test, fuzzing))]
@@ -37,14 +39,16 @@ mod values;
 mod verify;
 mod writer;
 
+pub use by_time::Stretch;
 pub use change_owner::change_owner;
 pub use check::Torn;
 pub use compare::{Comparison, Difference, compare};
-pub use config::Config;
+pub use config::{CHECKPOINTS_PER_SEGMENT, Config};
 pub use data_dir::DataDir;
+pub use deferred::DeferredWrite;
 pub use error::{Damage, OpenError, ReadError, WriteError};
 pub use find::StoredBatch;
-pub use identity::Identity;
+pub use identity::{Identity, RAFT_GROUP};
 pub use open::{Opened, Recovered, open};
 pub use purge::PurgedFiles;
 pub use reader::Reader;
@@ -62,15 +66,17 @@ pub use state::checked::CheckedBytes;
 pub use state::checkpoint::Checkpoint;
 pub use state::command::Command;
 pub use state::entry::{BadPayload, Entry, EntryId, Kind};
-pub use state::extents::{EXTENTS_MAX, Location};
+pub use state::extents::Location;
 pub use state::generation::{Generation, GroupMember};
 pub use state::groups::{
-    Committed, Committer, GROUP_BYTES_MAX, Group, GroupChange, Groups, METADATA_BYTES_MAX, REBALANCES_KEPT,
+    Committed, Committer, Group, GroupChange, Groups, METADATA_BYTES_MAX, OFFSET_BYTES, REBALANCES_KEPT,
 };
 pub use state::level::FeatureLevel;
-pub use state::needed_level::{Unreadable, needed_level};
+pub use state::limits::{GROUP_BYTES_MAX, Growth, StateLimits};
 pub use state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
-pub use state::producers::Producers;
+pub use state::payload::{Decoded, Unreadable};
+pub use state::pieces::{BadPiece, Pieces, ReceivedPieces};
+pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
 pub use state::refusal::{BadGroup, BadTopic, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
@@ -78,7 +84,8 @@ pub use state::settings::{
     TopicChange, ValueType, WriteLimits,
 };
 pub use state::state_machine::{Outcome, State, Step};
-pub use state::topics::{PARTITIONS_MAX, TOPICS_MAX, Topic, TopicInfo, Topics, is_reserved};
+pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};
+pub use state::usage::{Limit, Usage, User};
 pub use values::{Value, values};
 pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};
 pub use writer::Writer;

@@ -5,6 +5,7 @@
 
 use crate::check::{CheckedLog, CheckedSegment, LogFiles, Torn};
 use crate::config::Config;
+use crate::deferred::DeferredWrite;
 use crate::error::OpenError;
 use crate::purge::{Start, start_after};
 use crate::reader::Reader;
@@ -142,6 +143,9 @@ impl CheckedLog {
             end: tail.end,
             allocated: tail.end,
             fold: tail.after.clone(),
+            timestamps: tail.timestamps.clone(),
+            deferred: None,
+            start_write: DeferredWrite::default(),
             next_batch,
             synced: last.map(|last| last.index),
             synced_to: None,
@@ -150,6 +154,7 @@ impl CheckedLog {
             unsealed: last.is_some(),
             failed: None,
         };
+        writer.estimate_checkpoint();
         Ok(Opened { writer, reader, recovered })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::atomic_file;
 use crate::config::Config;
+use crate::deferred::DeferredWrite;
 use crate::error::{OpenError, WriteError};
 use crate::reader::Reader;
 use crate::segment::files::Segment;
@@ -59,12 +60,14 @@ impl Start {
 }
 
 /// Files of segments that the log no longer contains. The log can be used before they are removed. After a crash, the
-/// next start removes them.
+/// next start removes them, or keeps all of them if `start` was not written yet.
 #[must_use = "the files take up space until they are removed"]
 pub struct PurgedFiles {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     files: Vec<PathBuf>,
+    /// The files may go only when the file `start` is durable.
+    start_write: DeferredWrite,
 }
 
 impl PurgedFiles {
@@ -85,6 +88,9 @@ impl PurgedFiles {
         if self.files.is_empty() {
             return Ok(());
         }
+        let call = watch();
+        self.start_write.finish()?;
+        drop(call);
         for file in &self.files {
             let _call = watch();
             self.disk.remove_if_exists(file).map_err(io_at("remove", file))?;
@@ -112,7 +118,7 @@ pub(crate) fn start_after(
     let segment = Segment::create(&**disk, dir, checkpoint, config, config.index_rows_max)?;
     Start { before: checkpoint.clone(), installing: false }.write(&**disk, dir)?;
     let files = earlier.into_iter().map(|(_, file)| file).collect();
-    Ok((segment, PurgedFiles { disk: disk.clone(), dir: dir.to_owned(), files }))
+    Ok((segment, PurgedFiles { disk: disk.clone(), dir: dir.to_owned(), files, start_write: DeferredWrite::default() }))
 }
 
 impl Writer {
@@ -141,7 +147,7 @@ impl Writer {
             };
             let files: Vec<_> = table.segments[..freed].iter().flat_map(files_of).collect();
             let start = Start { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };
-            start.write(&*writer.disk, &writer.dir).map_err(io_at("write", &start_path(&writer.dir)))?;
+            writer.write_start(start.clone())?;
             writer.segments.change(|table| {
                 drop(table.segments.drain(..freed));
                 table.first = start.before;
@@ -150,8 +156,18 @@ impl Writer {
         })
     }
 
+    /// A large checkpoint is written later, by [`PurgedFiles::remove`].
+    fn write_start(&mut self, start: Start) -> Result<(), WriteError> {
+        self.start_write.finish()?;
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        self.start_write =
+            DeferredWrite::new(move || start.write(&*disk, &dir).map_err(io_at("write", &start_path(&dir))));
+        if self.defers_checkpoints() { Ok(()) } else { self.start_write.finish() }
+    }
+
     fn purged(&self, files: Vec<PathBuf>) -> PurgedFiles {
-        PurgedFiles { disk: self.disk.clone(), dir: self.dir.clone(), files }
+        PurgedFiles { disk: self.disk.clone(), dir: self.dir.clone(), files, start_write: self.start_write.clone() }
     }
 
     /// Replaces the log by a snapshot from the leader: the log then begins after `checkpoint`. Does nothing if the log
@@ -170,6 +186,7 @@ impl Writer {
             if first_index <= writer.segments.table().first_index() || writer.holds(checkpoint)? {
                 return Ok(writer.purged(Vec::new()));
             }
+            writer.finish_deferred()?;
             let start = Start { before: checkpoint.clone(), installing: true };
             start.write(&*writer.disk, &writer.dir).map_err(io_at("write", &start_path(&writer.dir)))?;
             let segments = writer.segments.clone();
@@ -187,6 +204,7 @@ impl Writer {
             writer.fold = checkpoint.clone();
             writer.synced = checkpoint.last.map(|last| last.index);
             writer.committed = writer.committed.max(writer.synced);
+            writer.estimate_checkpoint();
             Ok(purged)
         })
     }

@@ -49,6 +49,11 @@ impl Reader {
         active.written().checked_sub(1).map_or(0, |last| active.index.get(last).position)
     }
 
+    /// About the size of the next checkpoint on the disk. Reads no file.
+    pub fn checkpoint_bytes(&self) -> u64 {
+        self.segments.checkpoint_size.bytes()
+    }
+
     pub fn segments(&self) -> usize {
         self.segments.table().segments.len()
     }

@@ -4,18 +4,19 @@
 
 use crate::chunk::Chunk;
 use crate::error::ReadError;
-use crate::offset_table::OffsetTable;
+use crate::offset_table::row::OffsetTable;
 use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use crate::state::batch::Append;
 use crate::state::command::Command;
-use crate::state::extents::{EXTENTS_MAX, Extents, Location};
+use crate::state::extents::{Extents, Location};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The least distance of two rows of a relocation.
 const ROW_EVERY_BYTES: usize = 32 << 10;
@@ -67,25 +68,36 @@ impl Reader {
         closed + if is_active { active.index.get((index - active.first_index) as u32).position } else { 0 }
     }
 
-    /// `trimmed` saves the reads for the partitions that were not trimmed since the last call.
+    /// `trimmed` saves the reads for the partitions that were not trimmed since the last call. `extents_max` is the
+    /// limit for all partitions.
     ///
     /// # Errors
     /// If a segment with a trim point, or an offset table, cannot be read.
-    pub fn space(&self, topics: &Topics, index: u64, trimmed: &mut TrimmedBytes) -> Result<Space, ReadError> {
+    pub fn space(
+        &self,
+        topics: &Arc<Topics>,
+        index: u64,
+        extents_max: usize,
+        trimmed: &mut TrimmedBytes,
+    ) -> Result<Space, ReadError> {
+        let with_records = topics.partitions().filter(|partition| partition.kept_records() > 0);
         let (oldest_end, after_oldest, log_bytes) = self.segments.with_table(|table| {
             let end = table.segments[..table.begun_by(index)].get(1).map(|second| second.first_index);
-            let offsets = end.map(|_| self.segments.offset_table(table, 1)).transpose()?;
-            Ok((end, offsets.unwrap_or_else(|| OffsetTable::of(topics).into()), self.bytes_before(index)))
+            let after_oldest = with_records.clone().map(|partition| match end {
+                Some(_) => self.segments.end_before(table, 1, partition.id),
+                None => Ok(OffsetTable::of(topics).row(partition)),
+            });
+            Ok((end, after_oldest.collect::<Result<Vec<_>, _>>()?, self.bytes_before(index)))
         })?;
         trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|partition| partition.first_offset == known.0));
         let (mut live_bytes, mut needs) = (topics.extents() as u64 * EXTENT_BYTES, Vec::<Need>::new());
         // When extents become scarce, a small last extent is copied again with the next records, and they are one extent.
         let merged_bytes_max = match topics.extents() {
-            EXTENTS_MAX.. => MERGED_BYTES_MAX,
-            extents if extents > EXTENTS_MAX / 2 => MERGED_BYTES_MAX / 16,
+            extents if extents >= extents_max => MERGED_BYTES_MAX,
+            extents if extents > extents_max / 2 => MERGED_BYTES_MAX / 16,
             _ => 0,
         };
-        for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
+        for (partition, end) in with_records.zip(after_oldest) {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
                 Some((_, bytes)) => *bytes,
@@ -94,7 +106,7 @@ impl Reader {
             trimmed.0.insert(id, (first_offset, trimmed_bytes));
             live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
 
-            let (extents, end) = (topics.extents_of(id), after_oldest.end(id));
+            let extents = topics.extents_of(id);
             let in_place = (
                 topics.first_in_place(partition)..end.next_offset.min(partition.next_offset),
                 extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes,
@@ -105,7 +117,7 @@ impl Reader {
             };
             let spans = extents.into_iter().flat_map(Extents::spans);
             let relocated = spans
-                .filter(|(it, offsets, bytes)| oldest_end.is_none_or(|end| it.index < end) || merges(offsets, bytes));
+                .filter(|(it, offsets, bytes)| oldest_end.is_none_or(|end| it.index() < end) || merges(offsets, bytes));
             let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place.clone()]);
             for (offsets, bytes) in all.filter(|(offsets, _)| !offsets.is_empty()) {
                 let bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes)).saturating_add(EXTENT_BYTES);
@@ -135,10 +147,11 @@ impl Reader {
         bytes_max: usize,
     ) -> Result<(Relocation, Bytes), ReadError> {
         let bytes_before = match earlier.filter(|it| (it.partition, it.to) == (partition, offsets.start)) {
-            Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes.into()),
+            Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes),
             None => self.bytes_before_offset(&topics.location(partition), offsets.start, true)?,
         };
-        let (frames, mut bytes) = (self.record_frames(&topics.location(partition), offsets, bytes_max)?, 0);
+        let frames = self.record_frames(&topics.location(partition), offsets, bytes_max, usize::MAX)?;
+        let mut bytes = 0;
         let fitting = frames.iter().take_while(|frame| {
             bytes += frame.header.frame_length();
             bytes <= bytes_max
@@ -166,10 +179,10 @@ impl Reader {
             .segments
             .with_table(|table| {
                 let purged = ReadError::Purged { index: segment.first_index, first_index: table.first_index() };
-                Ok(self.segments.offset_table(table, table.find(segment.first_index).ok_or(purged)?)?.end(partition))
+                self.segments.end_before(table, table.find(segment.first_index).ok_or(purged)?, partition)
             })?
             .appended_bytes;
-        for row in (0..row).filter(|row| segment.index.get(*row).partition == partition) {
+        for row in (0..row).filter(|row| segment.index.partition(*row) == partition) {
             bytes = bytes.saturating_add(match if is_exact { Chunk::header(&segment, row)? } else { None } {
                 Some(header) => header.frame_length() as u64,
                 None => segment.index.get(row + 1).position.saturating_sub(segment.index.get(row).position),
@@ -188,7 +201,7 @@ impl Relocation {
         let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
         for Frame { header, payload } in frames {
             if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
-                new.rows.push((header.placement.first_offset, body.len() as u32));
+                new.rows.push((header.placement.first_offset, body.len() as u64));
             }
             body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));
             body.put_slice(payload);
@@ -196,7 +209,7 @@ impl Relocation {
             let timestamp_ms = Append::inspect(payload).map_or(0, |append| append.timestamp_ms_max);
             (new.to, new.timestamp_ms_max) = (header.placement.next_offset(), timestamp_ms.max(new.timestamp_ms_max));
         }
-        (Relocation { bytes: body.len() as u32, ..new }, body.freeze())
+        (Relocation { bytes: body.len() as u64, ..new }, body.freeze())
     }
 
     /// The payload of the entry.

@@ -57,10 +57,11 @@ impl Reader {
     fn read_extent(
         &self,
         partition: PartitionId,
-        Extent { index, .. }: Extent,
+        extent: Extent,
         offsets: Range<u64>,
         bytes_max: Option<usize>,
     ) -> Result<(u64, Vec<Frame>), ReadError> {
+        let index = extent.index();
         let segment = self.segments.find(|segment| segment.first_index <= index)?;
         let purged = || ReadError::Purged { index, first_index: self.first_index() };
         let segment = segment.filter(|segment| index < segment.next_index()).ok_or_else(purged)?;
@@ -99,12 +100,12 @@ fn read_part(
     let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = head(&first_bytes) else { return Ok(None) };
     let (earlier, later) = rows.split_at(rows.partition_point(|(offset, _)| *offset <= offsets.start));
     let start = earlier.last().map_or(0, |(_, position)| *position as usize);
-    let is_far = |(offset, position): &&(u64, u32)| {
+    let is_far = |(offset, position): &&(u64, u64)| {
         *offset >= offsets.end || (*position as usize).saturating_sub(start) >= bytes_max
     };
     let body_bytes = (header.payload_length as usize).saturating_sub(head_bytes);
     let end = later.iter().find(is_far).map_or(body_bytes, |(_, position)| body_bytes.min(*position as usize));
-    let part = Chunk::unchecked(segment, payload_at + (head_bytes + start) as u64, end.saturating_sub(start))?;
+    let part = Chunk::unchecked(segment, payload_at + (head_bytes + start.min(end)) as u64, end.saturating_sub(start))?;
     Ok(Some((bytes_before.saturating_add(start as u64), part)))
 }
 

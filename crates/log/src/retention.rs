@@ -5,8 +5,8 @@
 //! a truncation may remove them.
 
 use crate::error::ReadError;
-use crate::offset_table::OffsetTable;
 use crate::reader::Reader;
+use crate::segments::first_without;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::extents::Location;
 use crate::state::partition::PartitionState;
@@ -28,20 +28,20 @@ impl Reader {
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
         let after = |bytes: u64| partition.appended_bytes.saturating_sub(bytes);
-        let left = |offsets: &OffsetTable| after(offsets.end(partition.id).appended_bytes);
         let goes = |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
         let spans = location.extents.iter().flat_map(|extents| extents.spans());
         let by_extents = spans.take_while(|(.., bytes)| goes(bytes)).last().map_or(0..0, |(_, offsets, _)| offsets);
         let by_segments = self.segments.with_table(|table| {
             let begun = table.begun_by(index);
-            let too_large = self.segments.count_while(table, begun, 0, |offsets| left(offsets) > bytes_max)?;
+            let end_before = |at| self.segments.end_before(table, at, partition.id);
+            let too_large = first_without(0..begun, 0, |at| Ok(after(end_before(at)?.appended_bytes) > bytes_max))?;
             if too_large == 0 {
                 return Ok(0..0);
             }
-            let next = self.segments.offset_table(table, too_large.min(begun - 1))?;
-            let before = self.segments.offset_table(table, too_large - 1)?;
-            let kept = if left(&next) < bytes_max.div_ceil(2) { &before } else { &next };
-            Ok(before.end(partition.id).next_offset..kept.end(partition.id).next_offset)
+            let next = end_before(too_large.min(begun - 1))?;
+            let before = end_before(too_large - 1)?;
+            let kept = if after(next.appended_bytes) < bytes_max.div_ceil(2) { before } else { next };
+            Ok(before.next_offset..kept.next_offset)
         })?;
         // The records from `too_large_from` on exceed the limit, but a trim may have deleted some of them.
         let (too_large_from, point) = (by_extents.start.max(by_segments.start), by_extents.end.max(by_segments.end));
@@ -63,11 +63,19 @@ impl Reader {
         aged_index: u64,
     ) -> Result<u64, ReadError> {
         let before_segment = self.segments.with_table(|table| match table.find(aged_index) {
-            Some(at) => Ok(self.segments.offset_table(table, at)?.end(partition.id).next_offset),
+            Some(at) => Ok(self.segments.end_before(table, at, partition.id)?.next_offset),
             None => Ok(0),
         })?;
         let offsets = before_segment.max(partition.first_offset)..partition.next_offset;
         self.skip_while(location, offsets, |header| header.id.index < aged_index)
+    }
+
+    /// The index of the entry that appended the record at `offset`.
+    ///
+    /// # Errors
+    /// As [`Reader::batches`].
+    pub fn index_of(&self, location: &Location, offset: u64) -> Result<u64, ReadError> {
+        Ok(self.header_of(location, offset)?.id.index)
     }
 
     /// The newest checkpoint after which the log can start, so that it still has every record of `topics`, and purges
@@ -76,13 +84,19 @@ impl Reader {
     /// # Errors
     /// If a checkpoint can neither be read nor computed from the entries before it.
     pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
-        let can_begin = |offsets: &OffsetTable| {
-            topics.partitions().all(|it| topics.first_in_place(it) >= offsets.end(it.id).next_offset)
-        };
         let upto_index =
             topics.oldest_extent().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
         self.segments.with_table(|table| {
-            let starts = self.segments.count_while(table, table.begun_by(upto_index), 1, can_begin)?;
+            let can_begin = |at| {
+                for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
+                    if topics.first_in_place(partition) < self.segments.end_before(table, at, partition.id)?.next_offset
+                    {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            };
+            let starts = first_without(0..table.begun_by(upto_index), 1, can_begin)?;
             (starts > 1).then(|| self.segments.checkpoint_for_purge(table, starts - 1)).transpose()
         })
     }

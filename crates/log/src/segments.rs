@@ -2,15 +2,21 @@
 //! of a closed segment, and only a bounded number of closed segments stays open.
 
 use crate::config::Config;
-use crate::error::{Damage, ReadError};
-use crate::offset_table::{OffsetTable, OffsetTables};
+use crate::deferred::DeferredWrite;
+use crate::error::{Damage, ReadError, WriteError};
+use crate::offset_table::lookup::{Key, OffsetTables};
+use crate::offset_table::row::{End, OffsetTable};
 use crate::segment::files::{Segment, read_state};
+use crate::segment::index::ROW_BYTES;
 use crate::segment::name::path;
 use crate::segment::scan::{Scan, scan_file};
 use crate::segment::window::Unreadable;
 use crate::state::checkpoint::Checkpoint;
+use crate::state::partition::PartitionId;
 use seedlog_runtime::disk::{Disk, OpenMode};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 /// What the log keeps in memory of each segment.
@@ -30,8 +36,8 @@ impl SegmentInfo {
         SegmentInfo { first_index, salt, bytes, version: 0 }
     }
 
-    fn key(&self) -> (u64, u64) {
-        (self.first_index, self.version)
+    fn key(&self) -> Key {
+        Key { first_index: self.first_index, version: self.version }
     }
 
     /// The segment that starts after `before`.
@@ -111,12 +117,32 @@ pub(crate) struct Segments {
     /// Closed segments with open files. The last one was used last.
     open: Mutex<Vec<(SegmentInfo, Arc<Segment>)>>,
     open_max: usize,
+    /// The limit for the indexes of these segments.
+    open_bytes_max: u64,
     /// Held while the files of a closed segment are opened, replaced or removed. A read that opened them meanwhile
     /// could combine old and new files, or create an index for a segment that is gone.
     files: Mutex<()>,
     /// The newest checkpoint that was chosen for a purge.
     for_purge: Mutex<Option<Checkpoint>>,
-    offset_tables: Mutex<OffsetTables>,
+    offset_tables: OffsetTables,
+    /// The first index of the last segment that the writer began, and the write of its `.state` file.
+    newest_state: Mutex<(u64, DeferredWrite)>,
+    pub checkpoint_size: Arc<CheckpointSize>,
+}
+
+/// About how large the next checkpoint will be.
+#[derive(Default)]
+pub(crate) struct CheckpointSize {
+    /// The length of the last `.state` file that the writer has written.
+    pub written: AtomicU64,
+    /// The state can grow much within one segment.
+    pub estimated: AtomicU64,
+}
+
+impl CheckpointSize {
+    pub fn bytes(&self) -> u64 {
+        self.written.load(Ordering::Relaxed).max(self.estimated.load(Ordering::Relaxed))
+    }
 }
 
 impl Segments {
@@ -129,7 +155,10 @@ impl Segments {
             open_max: config.open_segments_max,
             files: Mutex::default(),
             for_purge: Mutex::default(),
-            offset_tables: Mutex::default(),
+            open_bytes_max: config.memory_bytes / 16,
+            offset_tables: OffsetTables::new(config.memory_bytes),
+            newest_state: Mutex::default(),
+            checkpoint_size: Arc::default(),
         }
     }
 
@@ -146,16 +175,32 @@ impl Segments {
         self.open().retain(|(segment, _)| table.position(segment).is_some());
     }
 
-    /// Closes the active segment, whose store has `bytes` bytes, and continues with `active`, which starts after `before`.
-    pub fn begin(&self, active: &Arc<Segment>, before: &Checkpoint, bytes: u64) {
+    /// Closes the active segment, whose store has `bytes` bytes, and continues with `active`. `state` writes its `.state`.
+    pub fn begin(&self, active: &Arc<Segment>, offsets: OffsetTable, state: DeferredWrite, bytes: u64) {
+        *self.newest_state.lock().expect("no holder panics") = (active.first_index, state);
         let table = self.table();
         self.change(|table| {
             let last = table.segments.len();
             table.segments[last - 1].bytes = bytes;
-            table.continue_with(last, SegmentInfo::after(before, active.salt), active);
-            self.offset_tables().insert(table.segments[last].key(), OffsetTable::of(&before.state.topics));
+            table.continue_with(last, SegmentInfo::new(active.first_index, active.salt, 0), active);
+            self.offset_tables.set_newest(table.segments[last].key(), offsets);
         });
         self.keep_open(table.segments[table.segments.len() - 1], &table.active);
+    }
+
+    /// Returns when the `.state` file of the newest segment is durable.
+    pub fn finish_state(&self) -> Result<(), WriteError> {
+        let (_, write) = self.newest_state.lock().expect("no holder panics").clone();
+        write.finish()
+    }
+
+    /// After this call, a missing `.state` file of this segment is damage.
+    pub fn wait_for_state(&self, first_index: u64) {
+        let (newest_index, write) = self.newest_state.lock().expect("no holder panics").clone();
+        if newest_index == first_index {
+            // The writer reports a failure.
+            let _ = write.finish();
+        }
     }
 
     /// No other thread opens the files of a closed segment until the result is dropped.
@@ -226,7 +271,12 @@ impl Segments {
             return;
         }
         open.push((segment, files.clone()));
-        let excess = open.len().saturating_sub(self.open_max);
+        let mut bytes = 0;
+        let fitting = open.iter().rev().take(self.open_max).take_while(|(_, files)| {
+            bytes += u64::from(files.index.rows()) * ROW_BYTES as u64;
+            bytes <= self.open_bytes_max
+        });
+        let excess = open.len() - fitting.count().max(1);
         open.drain(..excess);
     }
 
@@ -241,6 +291,7 @@ impl Segments {
     /// [`ReadError::Purged`] if the log does not have the segment any more. Other errors name the file of an earlier
     /// segment that cannot be read.
     pub fn checkpoint(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
+        self.wait_for_state(table.segments[at].first_index);
         let state = |at: usize| read_state(&*self.disk, &self.dir, table.segments[at].first_index).ok().flatten();
         let (mut from, mut checkpoint) = (at, None);
         while from > 0 && checkpoint.is_none() {
@@ -255,53 +306,22 @@ impl Segments {
         Ok(checkpoint)
     }
 
-    /// The offset table of the segment with the number `at`.
+    /// The end of a partition before the segment with the number `at`.
     ///
     /// # Errors
     /// As [`Segments::checkpoint`].
-    pub fn offset_table(&self, table: &Table, at: usize) -> Result<Arc<OffsetTable>, ReadError> {
+    pub fn end_before(&self, table: &Table, at: usize, partition: PartitionId) -> Result<End, ReadError> {
+        if at == 0 {
+            return Ok(OffsetTable::of(&table.first.state.topics).end(partition));
+        }
         let key = table.segments[at].key();
-        if let Some(cached) = self.offset_tables().get(key) {
-            return Ok(cached);
+        let open = || self.disk.open(&path(&self.dir, key.first_index, "state"), OpenMode::Read).ok();
+        if let Some(end) = self.offset_tables.end(key, partition, open) {
+            return Ok(end);
         }
-        let offsets = OffsetTable::of(&self.checkpoint(table, at)?.state.topics);
-        Ok(self.offset_tables().insert(key, offsets))
-    }
-
-    fn offset_tables(&self) -> MutexGuard<'_, OffsetTables> {
-        self.offset_tables.lock().expect("no holder panics")
-    }
-
-    /// For how many of the first `count` segments the offset table satisfies `holds`. If it holds for a segment, it must
-    /// hold for all earlier ones. The search begins with the segment `guess`.
-    ///
-    /// # Errors
-    /// As [`Segments::checkpoint`].
-    pub fn count_while(
-        &self,
-        table: &Table,
-        count: usize,
-        guess: usize,
-        holds: impl Fn(&OffsetTable) -> bool,
-    ) -> Result<usize, ReadError> {
-        let (mut low, mut high, mut at) = (0, count, guess.min(count.saturating_sub(1)));
-        while low < high {
-            let mut others = (at + 1..high).chain((low..at).rev());
-            let offsets = loop {
-                match self.offset_table(table, at) {
-                    // Any other table narrows the search, too. So damage hides no records of a distant segment.
-                    Err(damage @ ReadError::Damaged(_)) => at = others.next().ok_or(damage)?,
-                    offsets => break offsets?,
-                }
-            };
-            if holds(&offsets) {
-                low = at + 1
-            } else {
-                high = at
-            }
-            at = low.midpoint(high);
-        }
-        Ok(low)
+        let computed = OffsetTable::of(&self.checkpoint(table, at)?.state.topics);
+        self.offset_tables.insert_computed(key, computed.clone());
+        Ok(computed.end(partition))
     }
 
     /// Runs `read` again if it fails after a purge, a truncation or a repair has changed the table.
@@ -368,4 +388,39 @@ impl Segments {
         segment.correct_rows(&scan.rows[..scan.rows.len().min(segment.written() as usize)]);
         Ok(scan.damage(&segment.store_path, Some(segment.next_index())))
     }
+}
+
+/// The first of the segment `numbers` for which `holds` is false, or their end. If it holds for a segment, it must hold
+/// for all earlier ones. The search begins at `guess`. While `holds` is true from there, the steps double, so an answer
+/// soon after `guess` takes few lookups.
+///
+/// # Errors
+/// Those of `holds`.
+pub(crate) fn first_without(
+    numbers: Range<usize>,
+    guess: usize,
+    holds: impl Fn(usize) -> Result<bool, ReadError>,
+) -> Result<usize, ReadError> {
+    let Range { start: mut low, end: mut high } = numbers;
+    let mut at = guess.min(high.saturating_sub(1)).max(low);
+    let mut step = 0;
+    while low < high {
+        let mut others = (at + 1..high).chain((low..at).rev());
+        let is_before = loop {
+            match holds(at) {
+                // Any other segment narrows the search, too. So damage hides no records of a distant segment.
+                Err(damage @ ReadError::Damaged(_)) => at = others.next().ok_or(damage)?,
+                found => break found?,
+            }
+        };
+        if is_before {
+            low = at + 1;
+            step = (2 * step + 1).min(high);
+        } else {
+            high = at;
+            step = high;
+        }
+        at = low.midpoint(high).min(low + step);
+    }
+    Ok(low)
 }

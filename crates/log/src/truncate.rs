@@ -25,6 +25,7 @@ impl Writer {
         if index >= self.fold.next_index() {
             return Ok(());
         }
+        self.finish_deferred()?;
         let segments = self.segments.clone();
         let table = segments.table();
         let Some(last) = table.find(index) else {
@@ -68,6 +69,7 @@ impl Writer {
         self.active = active;
         self.end = scan.end;
         self.allocated = scan.end;
+        self.timestamps = scan.timestamps;
         self.fold = scan.after;
         self.synced = self.fold.last.map(|last| last.index);
         self.unsealed = true;

@@ -4,9 +4,11 @@
 //! tell a torn tail from damage.
 
 use crate::config::Config;
+use crate::deferred::DeferredWrite;
 use crate::error::WriteError;
+use crate::offset_table::row::{OffsetTable, Timestamps};
 use crate::segment::encode::{self, Encoded, Place};
-use crate::segment::files::{Segment, mark_closed};
+use crate::segment::files::{Segment, mark_closed, state_body, write_state_body};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, padded};
 use crate::segments::Segments;
 use crate::state::checkpoint::Checkpoint;
@@ -15,6 +17,7 @@ use seedlog_runtime::disk::{Disk, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The only writer of the log's files. All methods block. After an error, the writer refuses everything and returns the
 /// same error again.
@@ -30,6 +33,12 @@ pub struct Writer {
     pub(crate) allocated: u64,
     /// The fold after the last entry written. It provides the offsets, record counts and append times of new entries.
     pub(crate) fold: Checkpoint,
+    /// Of the active segment.
+    pub(crate) timestamps: Timestamps,
+    /// The write of the newest `.state` file, until the caller takes it.
+    pub(crate) deferred: Option<DeferredWrite>,
+    /// The write of the file `start` for the last purge.
+    pub(crate) start_write: DeferredWrite,
     pub(crate) next_batch: u64,
     pub(crate) synced: Option<u64>,
     /// The file `synced_to`, if it is open.
@@ -41,6 +50,8 @@ pub struct Writer {
     pub(crate) unsealed: bool,
     pub(crate) failed: Option<WriteError>,
 }
+
+const CREATE: &str = "create a segment in";
 
 /// For batches up to this size, the writer writes zeros ahead. For larger batches this would only double the bytes.
 const PREWRITE_BATCH_BYTES_MAX: usize = 64 << 10;
@@ -132,6 +143,34 @@ impl Writer {
         self.synced
     }
 
+    /// The write of a new segment's `.state` file, which the caller should finish on another thread. See
+    /// [`Config::deferred_checkpoint_bytes_min`]. After a crash, a start computes the file from the segment before.
+    pub fn take_deferred(&mut self) -> Option<DeferredWrite> {
+        self.deferred.take()
+    }
+
+    /// Returns when all deferred writes are durable.
+    ///
+    /// # Errors
+    /// If one of them has failed.
+    pub fn finish_deferred(&self) -> Result<(), WriteError> {
+        self.segments.finish_state()?;
+        self.start_write.finish()
+    }
+
+    pub(crate) fn defers_checkpoints(&self) -> bool {
+        self.segments.checkpoint_size.bytes() >= self.config.deferred_checkpoint_bytes_min
+    }
+
+    /// Call this after each change of the fold.
+    pub(crate) fn estimate_checkpoint(&self) {
+        self.segments.checkpoint_size.estimated.store(self.fold.state.estimated_bytes(), Ordering::Relaxed);
+    }
+
+    fn segment_bytes(&self) -> u64 {
+        self.config.segment_bytes(self.segments.checkpoint_size.bytes())
+    }
+
     pub(crate) fn check(&self) -> Result<(), WriteError> {
         self.failed.clone().map_or(Ok(()), Err)
     }
@@ -150,7 +189,11 @@ impl Writer {
         let frames: usize = entries.iter().map(|entry| FRAME_HEADER_BYTES + padded(entry.payload.len())).sum();
         let end = self.end + (BATCH_HEADER_BYTES + frames) as u64;
         let rows = self.active.written() as usize + entries.len();
-        let fits = end <= self.config.segment_bytes_max && rows <= self.active.index.rows() as usize;
+        let may_grow = end <= self.config.grown_bytes(self.segments.checkpoint_size.bytes());
+        if may_grow && rows > self.active.index.rows() as usize {
+            self.replace_active((rows as u32).saturating_add(self.config.index_rows_max))?;
+        }
+        let fits = end <= self.segment_bytes() && rows <= self.active.index.rows() as usize;
         let fits = fits && !entries[0].begins_segment();
         // An empty segment takes a batch of any size if its index has enough rows.
         if fits || (self.active.written() == 0 && rows <= self.active.index.rows() as usize) {
@@ -168,20 +211,49 @@ impl Writer {
         }
         // Remove the zeros written ahead. The new length need not be durable.
         old.file.set_len(self.end).map_err(io_at("truncate", &old.store_path))?;
-        old.index.flush().map_err(io_at("flush the index of", &old.store_path))?;
-        let segment = Segment::create(&*self.disk, &self.dir, &self.fold, &self.config, rows)
-            .map_err(io_at("create a segment in", &self.dir))?;
+        // At most one `.state` file is missing after a crash.
+        self.segments.finish_state()?;
+        let first_index = self.fold.next_index();
+        Segment::create_store(&*self.disk, &self.dir, first_index, &self.config).map_err(io_at(CREATE, &self.dir))?;
+
+        let preceding = Arc::new(std::mem::replace(&mut self.timestamps, Timestamps::from_index(first_index)));
+        let state = self.state_write(preceding.clone());
+        if self.defers_checkpoints() {
+            self.deferred = Some(state.clone());
+        } else {
+            state.finish()?;
+        }
+
+        let segment = Segment::open(&*self.disk, &self.dir, first_index, self.config.salt, rows);
+        let active = Arc::new(segment.map_err(io_at(CREATE, &self.dir))?);
         mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
-        let active = Arc::new(segment);
-        self.segments.begin(&active, &self.fold, self.end);
+        let offsets = OffsetTable { topics: self.fold.state.topics.clone(), preceding: Some(preceding) };
+        self.segments.begin(&active, offsets, state, self.end);
         self.activate_empty(active);
         Ok(())
     }
 
+    /// Flushes the index of the active segment, and writes the `.state` file of the segment after it.
+    fn state_write(&self, preceding: Arc<Timestamps>) -> DeferredWrite {
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let closed = self.active.clone();
+        let checkpoint = self.fold.clone();
+        let size = self.segments.checkpoint_size.clone();
+        DeferredWrite::new(move || {
+            closed.index.flush().map_err(io_at("flush the index of", &closed.store_path))?;
+            let body = state_body(&checkpoint, Some(preceding));
+            size.written.store(body.len() as u64, Ordering::Relaxed);
+            write_state_body(&*disk, &dir, checkpoint.next_index(), &body).map_err(io_at(CREATE, &dir))
+        })
+    }
+
+    /// Opens the active segment again, with an index of `rows` rows.
     fn replace_active(&mut self, rows: u32) -> Result<(), WriteError> {
         let Segment { first_index, salt, ref store_path, .. } = *self.active;
         let segment = Segment::open(&*self.disk, &self.dir, first_index, salt, rows);
         let active = Arc::new(segment.map_err(io_at("reopen", store_path))?);
+        active.publish(self.active.written());
         self.segments.change(|table| table.active = active.clone());
         self.active = active;
         Ok(())
@@ -191,6 +263,7 @@ impl Writer {
     pub(crate) fn activate_empty(&mut self, active: Arc<Segment>) {
         self.end = crate::segment::format::STORE_HEADER_BYTES;
         self.allocated = self.end;
+        self.timestamps = Timestamps::from_index(active.first_index);
         self.active = active;
     }
 
@@ -207,7 +280,7 @@ impl Writer {
         let store = &self.active;
         let end = self.end + length as u64;
         if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX {
-            let ahead = (end + self.config.prewrite_bytes).min(self.config.segment_bytes_max.max(end));
+            let ahead = (end + self.config.prewrite_bytes).min(self.segment_bytes().max(end));
             match store.file.allocate(ahead) {
                 Ok(()) => self.allocated = ahead,
                 // Writing ahead only saves time. If the batch itself does not fit on the disk, its write fails below.
@@ -219,6 +292,7 @@ impl Writer {
         let written = store.written();
         for (at, row) in rows.iter().enumerate() {
             store.index.put(written + at as u32, *row);
+            self.timestamps.note(row.partition, &entries[at].payload);
         }
         store.publish(written + rows.len() as u32);
         self.end = end;
@@ -226,6 +300,7 @@ impl Writer {
         self.next_batch += 1;
         self.dirty = true;
         self.unsealed |= !entries.is_empty();
+        self.estimate_checkpoint();
         Ok(())
     }
 }

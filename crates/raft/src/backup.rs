@@ -2,15 +2,15 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use crate::peer::budget::entries_bytes_max;
-use seedlog_log::{Checkpoint, Entry};
+use crate::peer::budget::{self, entries_bytes_max};
+use seedlog_log::{Entry, Pieces};
 use seedlog_runtime::{select, spawn};
 use std::ops::Range;
 
 /// What a backup gets next.
 pub enum BackupPart {
     /// The log no longer has the entry: it begins after this checkpoint.
-    Start(Box<Checkpoint>),
+    Start { next_index: u64, checkpoint: Pieces },
     /// At least one entry.
     Entries(Vec<Entry>),
 }
@@ -43,7 +43,10 @@ impl Node {
         loop {
             let start = store.reader().first_checkpoint();
             if from < start.next_index() {
-                return Ok(BackupPart::Start(Box::new(start)));
+                return Ok(BackupPart::Start {
+                    next_index: start.next_index(),
+                    checkpoint: budget::pieces(start).await,
+                });
             }
             // The read continues if its caller stops waiting, so a task holds the permit until the read ends.
             let (permit, node) = (self.read_permit().await, self.clone());

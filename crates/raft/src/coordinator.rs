@@ -82,14 +82,14 @@ pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
 
 impl Running {
     fn new(node: &Node, term: u64) -> Running {
-        let coordinator = Coordinator::new(&node.applied().state.groups);
+        let coordinator = Coordinator::new(&node.monitor().state().groups, node.config().limits);
         Running { term, coordinator, proposals: FuturesUnordered::new(), now: Duration::ZERO, read_at: clock::now() }
     }
 
     fn handle(&mut self, node: &Node, event: Event<Reply>) {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
-        let actions = self.coordinator.handle(self.now, &node.applied().state, event);
+        let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
         *node.group.coordinator.waiting_for_joins.lock().expect("no holder panics") =
             self.coordinator.waiting_for_joins();
         for action in actions {
@@ -109,11 +109,12 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
     if let GroupChange::BeginGeneration(next) = &change {
         tracing::debug!(group, generation = next.number, members = next.members.len(), "a generation begins");
     }
-    let payload = Command::Group { name: group.clone(), change }.encode().into();
-    let outcome: Result<_, ProduceError> =
-        async { node.propose_here(None, true, payload).await?.applied().await }.await;
+    let draft = Command::Group { name: group.clone(), change }.into();
+    let outcome: Result<_, ProduceError> = async { node.propose_here(None, &draft).await?.applied().await }.await;
     let result = match outcome {
-        Ok((_, Outcome::Refused(Refusal::Group(refusal)))) => Proposed::Refused(refusal),
+        Ok((_, Outcome::Refused(Refusal::Group(refusal)))) | Err(ProduceError::Refused(Refusal::Group(refusal))) => {
+            Proposed::Refused(refusal)
+        }
         Ok(_) => Proposed::Applied,
         Err(error) => {
             tracing::debug!(group, %error, "cannot change the group; its members try again");

@@ -10,6 +10,7 @@ pub struct DiskUse {
     pub segments: usize,
     /// The size of all store files, including space that is allocated in advance.
     pub bytes: u64,
+    /// Without the space for two checkpoints.
     pub free_bytes: u64,
     /// Reserved for entries that are not written yet.
     pub reserved_bytes: u64,
@@ -26,15 +27,16 @@ impl Monitor {
         let (segments, bytes, free_bytes, _) =
             blocking(move || (reader.segments(), reader.bytes(), space.measure(), turn)).await;
         let (reserved_bytes, reserve_bytes) =
-            (self.node.disk_space().reserved_bytes(), self.node.config().reserve_bytes);
+            (self.node.disk_space().reserved_bytes(), self.node.disk_space().reserve_bytes());
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
     }
 
     /// Whether the disk has no space for the largest batch beside the reserve.
     pub fn is_disk_full(&self) -> bool {
         let config = self.node.config();
-        self.disk_free_bytes()
-            .is_some_and(|free| free.saturating_sub(config.reserve_bytes) < config.produce_bytes_max as u64)
+        self.disk_free_bytes().is_some_and(|free| {
+            free.saturating_sub(self.node.disk_space().reserve_bytes()) < config.produce_bytes_max as u64
+        })
     }
 
     /// The free space of the data directory's file system. `None` if the file system does not report it, or if the disk

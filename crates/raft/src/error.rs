@@ -1,6 +1,6 @@
 use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{FeatureLevel, OpenError, Outcome, Refusal};
+use seedlog_log::{FeatureLevel, OpenError, Outcome, Refusal, Unreadable};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -37,7 +37,7 @@ pub enum ProduceError {
         "the disk is full: {wanted_bytes} bytes are needed, {free_bytes} are free, and {reserve_bytes} must stay free"
     )]
     DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 },
-    /// A condition of the call did not hold when the log applied it.
+    /// A condition of the call did not hold when the log applied it, or the state would exceed a limit.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// A member of the cluster may not be able to read the entry.
@@ -53,6 +53,12 @@ pub enum ProduceError {
     Unknown { reason: String },
     #[error("{0}")]
     Stopped(StopReason),
+}
+
+impl From<Unreadable> for ProduceError {
+    fn from(unreadable: Unreadable) -> ProduceError {
+        ProduceError::Unreadable { reason: unreadable.to_string() }
+    }
 }
 
 impl ProduceError {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The memory of the requests that wait for the coordinator. Their connections may have closed, and count nothing.
+/// The memory of the requests that wait for the coordinator, for each GiB. Their connections may have closed, and count nothing.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
 /// The memory of a call of another node. These calls may take an eighth of the memory.
@@ -31,7 +31,7 @@ impl Queue {
     pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
         let (requests, received) = mpsc::unbounded_channel();
         let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
-        let bytes = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
+        let bytes = Arc::new(Semaphore::new(Budget::current().per_gib(QUEUED_BYTES_MAX)));
         (Queue { requests, bytes, forwarded, waiting_for_joins: Mutex::default() }, received)
     }
 
@@ -39,8 +39,8 @@ impl Queue {
     /// If the queue has no memory for the request.
     pub fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {
         let bytes = self.bytes.clone().try_acquire_many_owned(request.bytes().min(QUEUED_BYTES_MAX) as u32);
-        let reason =
-            |_| format!("the requests that wait for the coordinator take the limit of {QUEUED_BYTES_MAX} bytes");
+        let max = Budget::current().per_gib(QUEUED_BYTES_MAX);
+        let reason = |_| format!("the requests that wait for the coordinator take the limit of {max} bytes");
         let bytes = bytes.map_err(reason).map_err(|reason| ReadError::NoQuorum { reason })?;
         let (reply, answer) = oneshot::channel();
         // If the task has ended, the reply is dropped.

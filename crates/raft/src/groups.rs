@@ -95,8 +95,7 @@ impl Monitor {
         self.node.group.coordinator.waiting_for_joins.lock().expect("no holder panics").contains(group)
     }
 
-    /// The groups and the topics after the last applied entry. The next entry copies what a caller still holds, so drop
-    /// the result before any wait.
+    /// The groups and the topics after the last applied entry. See [`Monitor::state`].
     pub fn groups(&self) -> (Arc<Groups>, Arc<Topics>) {
         let state = &self.node.applied().state;
         (state.groups.clone(), state.topics.clone())

@@ -17,6 +17,6 @@ pub enum Obstacle {
     NoRoom { needed_bytes: u64, room_bytes: u64 },
     /// A live record of the oldest segment is damaged, and not repaired yet.
     Damage,
-    /// The log has [`seedlog_log::EXTENTS_MAX`] extents.
+    /// The log has as many extents as [`seedlog_log::StateLimits`] allow.
     Extents,
 }

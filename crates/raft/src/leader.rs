@@ -89,6 +89,21 @@ impl Node {
 }
 
 impl Monitor {
+    /// Returns when this node has led, and then knows another leader.
+    pub async fn succeeded(&self) {
+        let mut seen = self.node.raft().server_metrics();
+        let mut has_led = false;
+        loop {
+            has_led |= self.node.leader_now() == Leading::ThisNode;
+            if has_led && self.leader_elsewhere().is_some() {
+                return;
+            }
+            if seen.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
     /// The leader, if it is another node.
     pub fn leader_elsewhere(&self) -> Option<LeaderHint> {
         match self.node.leader_now() {

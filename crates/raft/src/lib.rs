@@ -17,6 +17,7 @@
 //! - `peer/`: calls to other nodes and their answers.
 //! - `membership/`: adds, removes and replaces members, transfers the leadership, and raises the feature level.
 //! - `repair/`: finds damage in the log and replaces damaged entries by copies from peers.
+//! - `admission.rs`: what an entry needs before it is proposed. `growth.rs` keeps the state within its limits.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
 //! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` answers them on the leader.
@@ -25,6 +26,7 @@
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.
 //! - `measures.rs` measures how long writes, commits and applies take.
 
+mod admission;
 mod append_time;
 mod backlog;
 mod backup;
@@ -37,6 +39,7 @@ mod found;
 pub mod fuzzing;
 mod group_queue;
 mod groups;
+mod growth;
 mod held_back;
 mod journal;
 mod late_clock;
@@ -48,6 +51,7 @@ mod node;
 mod observe;
 mod partition;
 mod peer;
+mod pending_growth;
 mod process;
 mod produce;
 mod read;
@@ -65,6 +69,7 @@ mod stopped_node;
 mod storage;
 mod topics;
 mod trim;
+mod trim_points;
 mod types;
 mod wire;
 

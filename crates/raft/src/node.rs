@@ -8,6 +8,7 @@ use crate::membership::catch_up::CatchUp;
 use crate::peer::addresses::Addresses;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{Forwarder, Peers};
+use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
 use crate::repair::tail_lost::TailLost;
 use crate::settings::NodeConfig;
@@ -59,6 +60,7 @@ pub(crate) struct Group {
     pub disk_full_refusals: watch::Sender<u64>,
     /// The uncommitted entries that this node has proposed or forwarded.
     pub backlog: Arc<Backlog>,
+    pub pending_growth: Arc<PendingGrowth>,
     /// Compares this node's clock with the log's last append time.
     pub late_clock: LateClock,
     /// Compares the clocks of a majority with this node's clock.

@@ -3,6 +3,7 @@
 //! Concurrent calls share a write and a sync without a task of ours: openraft appends all its queued entries together,
 //! and the writer writes all queued appends as one batch.
 
+use crate::admission::Draft;
 use crate::backlog::Place;
 use crate::error::ProduceError;
 use crate::journal::{Forward, Traced, to_leader};
@@ -16,13 +17,14 @@ use crate::stop::StopReason;
 use crate::storage::disk_space::{Full, Reservation};
 use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, TypeConfig, entry_id, is_relocation, may_use_reserve, purpose};
+use crate::types::{Proposal, TypeConfig, entry_id};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
-use seedlog_log::{Append, CheckedBytes, Command, Conditions, Outcome};
+use seedlog_log::{Append, Command, Conditions, Kind, Outcome};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::select;
 use seedlog_trace::Call;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -81,8 +83,8 @@ impl Partition {
         call: Option<&Arc<Call>>,
         batch: impl Into<Append>,
     ) -> Result<Produced, ProduceError> {
-        let payload = self.encode(batch.into())?;
-        produced(self.node.persist(call, false, payload).await?)
+        let draft = self.encode(batch.into())?;
+        produced(self.node.persist(call, &draft).await?)
     }
 
     /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
@@ -103,12 +105,12 @@ impl Partition {
         call: Option<&Arc<Call>>,
         batch: impl Into<Append>,
     ) -> Result<Pending, ProduceError> {
-        let payload = self.encode(batch.into())?;
+        let draft = self.encode(batch.into())?;
         let leading = self.node.leader(clock::now() + self.node.config().leader_wait_max).await;
-        self.node.submit(&leading, call, false, payload).await
+        self.node.submit(&leading, call, &draft).await
     }
 
-    fn encode(&self, batch: Append) -> Result<CheckedBytes, ProduceError> {
+    fn encode(&self, batch: Append) -> Result<Draft, ProduceError> {
         if batch.batch.count() == 0 {
             return Err(ProduceError::Empty);
         }
@@ -123,7 +125,7 @@ impl Partition {
         // The batch of a producer may be a repeat, which is no refusal.
         let is_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
         let batch = if is_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
-        Ok(Append { partition: self.id, conditions, batch }.encode().into())
+        Ok(Draft::decode(Kind::Records, Append { partition: self.id, conditions, batch }.encode().into())?)
     }
 
     /// The next offset and the fencing token only grow, and a deleted partition never returns.
@@ -142,19 +144,19 @@ impl Node {
     /// # Errors
     /// As [`Partition::produce`].
     pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
-        match self.persist(None, true, command.encode().into()).await?.1 {
+        match self.persist(None, &command.into()).await?.1 {
             Outcome::Refused(refusal) => Err(refusal.into()),
             outcome => Ok(outcome),
         }
     }
 
     /// Proposes the entry to one leader after another, as long as it is certain that none has appended it.
-    async fn persist(&self, call: Option<&Arc<Call>>, command: bool, payload: CheckedBytes) -> Applied {
+    async fn persist(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Applied {
         let deadline = clock::now() + self.config().leader_wait_max;
         let mut tried = None;
         loop {
             let leading = self.next_leader(tried.as_ref(), deadline).await;
-            let applied = match self.submit(&leading, call, command, payload.clone()).await {
+            let applied = match self.submit(&leading, call, draft).await {
                 Ok(pending) => pending.applied().await,
                 Err(refused) => Err(refused),
             };
@@ -172,35 +174,29 @@ impl Node {
         &self,
         leading: &Leading,
         call: Option<&Arc<Call>>,
-        command: bool,
-        payload: CheckedBytes,
+        draft: &Draft,
     ) -> Result<Pending, ProduceError> {
         self.check_running()?;
         let leader = match leading {
-            Leading::ThisNode => return self.propose_here(call, command, payload).await,
+            Leading::ThisNode => return self.propose_here(call, draft).await,
             Leading::OtherNode(leader) if !self.monitor().is_removed() => leader,
             Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
         };
-        let (memory, place) = self.admit(command, &payload).await?;
+        let (memory, place) = self.admit(draft).await?;
         let reserved = Reserved::new(Some(memory), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let answer = self.group.forwarder.submit(leader, trace, command, payload, reserved.clone(), place);
+        let answer = self.group.forwarder.submit(leader, trace, draft, reserved.clone(), place);
         Ok(self.pending(Answer::Forwarded(answer), reserved).traced(call, forward))
     }
 
     /// Proposes an entry on this node, which does not forward it.
-    pub(crate) async fn propose_here(
-        &self,
-        call: Option<&Arc<Call>>,
-        command: bool,
-        payload: CheckedBytes,
-    ) -> Result<Pending, ProduceError> {
+    pub(crate) async fn propose_here(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
         if self.monitor().disk_works().is_err() {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
-        let (memory, place) = self.admit(command, &payload).await?;
-        Ok(self.append(command, payload, memory, place).await?.traced(call, None))
+        let (memory, place) = self.admit(draft).await?;
+        Ok(self.append(draft, memory, place).await?.traced(call, None))
     }
 
     async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<Place, ProduceError> {
@@ -216,28 +212,24 @@ impl Node {
     }
 
     /// Every entry passes here before it is proposed or forwarded. Reserves its memory and its place in the backlog.
-    async fn admit(
-        &self,
-        command: bool,
-        payload: &[u8],
-    ) -> Result<(OwnedSemaphorePermit, Option<Place>), ProduceError> {
+    async fn admit(&self, draft: &Draft) -> Result<(OwnedSemaphorePermit, Option<Place>), ProduceError> {
         let deadline = clock::now() + self.config().leader_wait_max;
-        let memory = self.reserve_memory(command, payload).await?;
+        let memory = self.reserve_memory(draft).await?;
         // A command that frees disk space does not wait behind records. Nor does an entry that full disks will refuse.
-        let frees = may_use_reserve(command, payload) || is_relocation(command, payload);
+        let frees = draft.admission().purpose != Some(Purpose::Records);
         let waits = !frees && self.monitor().blocked_by_full_disks().is_none();
-        Ok((memory, if waits { Some(self.enter_backlog(payload, deadline).await?) } else { None }))
+        Ok((memory, if waits { Some(self.enter_backlog(&draft.payload, deadline).await?) } else { None }))
     }
 
-    async fn reserve_memory(&self, command: bool, payload: &[u8]) -> Result<OwnedSemaphorePermit, ProduceError> {
-        self.check_level(command, payload)?;
+    async fn reserve_memory(&self, draft: &Draft) -> Result<OwnedSemaphorePermit, ProduceError> {
+        self.check_level(draft.admission().level)?;
         // The other nodes could never get a larger entry.
-        let (bytes, max) = (payload.len(), payload_bytes_max());
+        let (bytes, max) = (draft.payload.len(), payload_bytes_max());
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
         let process = &self.group.process;
-        let (memory, max) = match may_use_reserve(command, payload) {
+        let (memory, max) = match draft.admission().may_use_reserve() {
             true => (&process.freeing, FREEING_BYTES_MAX),
             false => (&process.in_flight, self.config().in_flight_bytes_max),
         };
@@ -254,19 +246,25 @@ impl Node {
 
     async fn append(
         &self,
-        command: bool,
-        payload: CheckedBytes,
+        draft: &Draft,
         mut memory: OwnedSemaphorePermit,
         place: Option<Place>,
     ) -> Result<Pending, ProduceError> {
-        let disk_space = match purpose(command, &payload) {
+        let growth = self.admit_growth(&draft.decoded).await?;
+        let payload = draft.payload.clone();
+        let disk_space = match draft.admission().purpose {
             Some(purpose) => Some(self.reserve_disk(purpose, (payload.len() + ENTRY_OVERHEAD_BYTES) as u64).await?),
             None => None,
         };
         self.check_running()?;
-        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place);
+        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
         let reserved = Reserved::new(Some(memory), disk_space);
-        let proposal = Proposal { command, time_ms: self.append_time_ms(), payload, reserved: reserved.clone() };
+        let proposal = Proposal {
+            command: draft.is_command(),
+            time_ms: self.append_time_ms(),
+            payload,
+            reserved: reserved.clone(),
+        };
         match self.raft().client_write_ff(proposal, Some(responder)).await {
             Ok(()) => Ok(self.pending(Answer::Local(answer), reserved)),
             // openraft did not accept the proposal.
@@ -299,6 +297,21 @@ impl Node {
     fn pending(&self, answer: Answer, reserved: Reserved) -> Pending {
         let deadline = clock::now() + self.config().response_timeout;
         Pending { answer, node: self.clone(), deadline, traced: None, _reserved: reserved }
+    }
+
+    /// Returns, with the reason, when a caller should wait no longer for an entry. The entry may still be committed.
+    async fn gives_up(&self, deadline: Instant) -> String {
+        let config = self.config();
+        let mut check_at = deadline - config.response_timeout + config.silence_max();
+        while check_at < deadline {
+            clock::sleep_until(check_at).await;
+            if !self.monitor().reaches_majority() {
+                return format!("no majority of the voters has answered for {:?}", config.silence_max());
+            }
+            check_at = clock::now() + config.heartbeat;
+        }
+        clock::sleep_until(deadline).await;
+        format!("the entry is not committed after {:?}", config.response_timeout)
     }
 
     fn check_running(&self) -> Result<(), ProduceError> {
@@ -347,11 +360,10 @@ impl Pending {
                 Answer::Forwarded(answer) => answer.await.unwrap_or(Err(ProduceError::NotLeader { leader: None })),
             }
         };
-        let late = |_| {
-            let longest = node.config().response_timeout;
-            Err(ProduceError::Unknown { reason: format!("the entry is not committed after {longest:?}") })
+        let applied = select! {
+            applied = applied => applied,
+            reason = node.gives_up(deadline) => Err(ProduceError::Unknown { reason }),
         };
-        let applied = clock::timeout(deadline - clock::now(), applied).await.unwrap_or_else(late);
         if let Some(traced) = traced {
             traced.end(&node, entry, applied.as_ref().err());
         }

@@ -11,7 +11,7 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, Location, PartitionState, Reader, StoredBatch};
+use seedlog_log::{self as log, EntryId, Location, PartitionState, Reader, StoredBatch, Stretch};
 use seedlog_runtime::{buggify, clock, select};
 use std::ops::Range;
 use std::time::Duration;
@@ -161,16 +161,24 @@ impl Partition {
         .await
     }
 
-    /// The offsets to search for the first record whose own timestamp is at least `timestamp_ms`. The range is empty if
-    /// this node has applied no such record.
+    /// The first `count_max` stretches from `from_offset` on that can have a record whose own timestamp is at least
+    /// `timestamp_ms`, in the applied state of this node.
     ///
     /// # Errors
     /// As [`Partition::read`].
-    pub async fn offsets_to_search(&self, timestamp_ms: u64) -> Result<Range<u64>, ReadError> {
-        let (PartitionState { first_offset, next_offset, timestamp_ms_max, .. }, location, last) = self.located()?;
-        let Some(last) = last.filter(|_| timestamp_ms <= timestamp_ms_max) else { return Ok(next_offset..next_offset) };
-        let point = self.read_with(move |reader| reader.timestamp_point(&location, last.index, timestamp_ms)).await?;
-        Ok(point.max(first_offset)..next_offset)
+    pub async fn stretches(
+        &self,
+        from_offset: u64,
+        timestamp_ms: u64,
+        count_max: usize,
+    ) -> Result<Vec<Stretch>, ReadError> {
+        let (state, location, last) = self.located()?;
+        let Some(last) = last.filter(|_| timestamp_ms <= state.timestamp_ms_max) else { return Ok(Vec::new()) };
+        self.node.durable(Some(last)).await?;
+        self.read_with(move |reader| {
+            reader.stretches(&state, &location, last.index, from_offset, timestamp_ms, count_max)
+        })
+        .await
     }
 
     /// As [`Partition::wait_for`], and the last record must also have an append time of at least `time_ms`. Returns

@@ -147,7 +147,7 @@ impl Monitor {
         if is_stalled {
             return Err(Unready::DiskStalled { longest });
         }
-        // One read may have to check a whole segment, and one removal frees a whole segment.
+        // A read may wait for a thread or decode a checkpoint, and one removal frees a whole segment.
         let longest = 3 * longest;
         let is_stalled = self.node.log_store().shared().is_call_stalled(longest);
         if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
@@ -237,6 +237,16 @@ impl Monitor {
     /// Whether another node has answered lately.
     pub fn is_reachable(&self, node_id: u64) -> bool {
         !self.node.peers().contact().is_silent(node_id, self.node.config().silence_max())
+    }
+
+    /// The other voters that can serve reads, as far as this node knows. Empty unless it leads.
+    pub fn ready_followers(&self) -> Vec<u64> {
+        let status = self.status();
+        let contact = self.node.peers().contact();
+        let troubled = contact.reporting(|it| it.cannot_call || it.disk_stalled || it.no_space.is_some());
+        let caught_up = status.members.iter().filter(|it| it.voter && it.matched_index >= Some(status.caught_up_index));
+        let is_ready = |id: &u64| *id != status.node_id && self.is_reachable(*id) && !troubled.contains(id);
+        caught_up.map(|member| member.node_id).filter(is_ready).collect()
     }
 
     /// For how long another node has not answered this leader. `None` if it is reachable.

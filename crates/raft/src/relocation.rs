@@ -3,6 +3,7 @@
 //!
 //! The fold takes the newest copy of a record, so two leaders may relocate the same records.
 
+use crate::admission::Draft;
 use crate::error::ProduceError;
 use crate::held_back::{HeldBack, Obstacle};
 use crate::leader::Leading;
@@ -14,8 +15,8 @@ use crate::storage::reserve::Purpose;
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{
-    Command, EXTENTS_MAX, MERGED_BYTES_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError,
-    Reader, Relocation, Space, State, TrimmedBytes,
+    Command, Kind, MERGED_BYTES_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError, Reader,
+    Relocation, Space, State, TrimmedBytes,
 };
 use seedlog_runtime::{blocking, buggify, clock, select};
 use std::collections::BTreeMap;
@@ -56,12 +57,25 @@ struct Relocator {
     trimmed: TrimmedBytes,
     /// Whether all nodes have closed their newest segment since the space became short.
     has_closed: bool,
+    measured: Measured,
+}
+
+/// The last count of the live bytes, which visits all partitions. They do not fall before records are deleted.
+#[derive(Default)]
+struct Measured {
+    live_bytes: u64,
+    deleted_end: u64,
 }
 
 /// The caller drops this future when the node stops.
 pub async fn run(node: Node) {
     let mut freed = node.group.freed.subscribe();
-    let mut relocator = Relocator { node: node.clone(), trimmed: TrimmedBytes::default(), has_closed: false };
+    let mut relocator = Relocator {
+        node: node.clone(),
+        trimmed: TrimmedBytes::default(),
+        has_closed: false,
+        measured: Measured::default(),
+    };
     loop {
         drop(freed.borrow_and_update());
         let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
@@ -91,26 +105,40 @@ impl Relocator {
         let (config, monitor, reader) = (node.config(), node.monitor(), node.log_store().reader().clone());
         let (state, last) = {
             let applied = node.applied();
-            (State { topics: applied.state.topics.clone(), ..State::default() }, applied.last)
+            (
+                State {
+                    topics: applied.state.topics.clone(),
+                    deleted_end: applied.state.deleted_end,
+                    ..State::default()
+                },
+                applied.last,
+            )
         };
-        let (index, segment_bytes) = (last.map_or(0, |last| last.index), config.log.segment_bytes_max);
+        let index = last.map_or(0, |last| last.index);
+        let reserve_bytes = node.disk_space().reserve_bytes();
         let (free_bytes, follower) = (monitor.disk_free_bytes().unwrap_or(u64::MAX), monitor.blocked_by_full_disks());
-        let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(config.reserve_bytes) };
+        let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(reserve_bytes) };
         let (is_full, is_forced) = (follower.is_some() || monitor.is_disk_full(), buggify!("early_relocation"));
-        let (usual_min, worth_min) =
-            (segment_bytes.saturating_mul(DEAD_SEGMENTS_MIN), (segment_bytes / 2).min(1 << 20));
+        let usual_min = config.log.segment_bytes(reader.checkpoint_bytes()).saturating_mul(DEAD_SEGMENTS_MIN);
+        let worth_min = config.log.worth_freeing_bytes(reader.checkpoint_bytes());
         // A full follower that the majority does not need is no reason to rewrite more bytes than are freed.
         let dead_min = if node.peers().contact().full().is_empty() { usual_min } else { worth_min };
-        if !is_forced && reader.bytes_before(index) <= dead_min.min(room.max(worth_min)) {
+        let is_measured = self.measured.deleted_end == state.deleted_end && !is_full && dead_min == usual_min;
+        let live_min = if is_measured { self.measured.live_bytes } else { 0 };
+        let dead_max = reader.bytes_before(index).saturating_sub(live_min);
+        if !is_forced && dead_max <= dead_min.max(live_min).min(room.max(worth_min)) {
             self.has_closed = false;
             return Ok(Step::Idle(None));
         }
 
         node.durable(last).await?;
         let (mut trimmed, topics, reading) = (std::mem::take(&mut self.trimmed), state.topics.clone(), reader.clone());
+        let extents_max = config.limits.extents;
         let space;
-        (space, self.trimmed) = blocking(move || (reading.space(&topics, index, &mut trimmed), trimmed)).await;
+        (space, self.trimmed) =
+            blocking(move || (reading.space(&topics, index, extents_max, &mut trimmed), trimmed)).await;
         let Space { live_bytes, dead_bytes, oldest_end, needs } = self.repaired(space).await?;
+        self.measured = Measured { live_bytes, deleted_end: state.deleted_end };
         let is_short = dead_bytes > room.max(worth_min).max(live_bytes / LIVE_PER_DEAD_MAX);
         self.has_closed &= is_short;
         let is_forced = is_forced || self.frees_a_follower(live_bytes, worth_min);
@@ -129,7 +157,7 @@ impl Relocator {
         let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
         let needed_bytes = needs.iter().map(|need| need.bytes).fold(0, u64::saturating_add);
         let rooms = follower.iter().map(|full| Purpose::Freeing.room_bytes(full.free_bytes, full.reserve_bytes));
-        let room_bytes = rooms.fold(Purpose::Freeing.room_bytes(free_bytes, config.reserve_bytes), u64::min);
+        let room_bytes = rooms.fold(Purpose::Freeing.room_bytes(free_bytes, reserve_bytes), u64::min);
         if needed_bytes > room_bytes {
             return Ok(Step::Idle(held_back(Obstacle::NoRoom { needed_bytes, room_bytes }, sizes)));
         }
@@ -151,13 +179,12 @@ impl Relocator {
                 state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(self.trimmed.live_bytes(it))));
             return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
         }
-        // The state machine would copy the topics while this task has them.
-        drop(state);
         // An entry keeps its memory until its answer is taken, and the next entry may wait for this memory.
         let (sender, mut proposed) = mpsc::unbounded_channel::<Pending>();
         let proposing = async move {
             for payload in payloads {
-                _ = sender.send(node.propose_here(None, true, payload.into()).await?);
+                let draft = Draft::decode(Kind::Command, payload.into())?;
+                _ = sender.send(node.propose_here(None, &draft).await?);
             }
             Ok::<_, ProduceError>(())
         };
@@ -206,8 +233,10 @@ impl Relocator {
         // A follower that has not said that it is full has room for this much.
         let step_max = (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2);
         let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
-        let is_crowded = state.topics.extents() > EXTENTS_MAX / 2;
-        let wanted = if is_crowded { entry_max } else { (live_bytes / (EXTENTS_MAX as u64 / 4)).max(ENTRY_BYTES_MIN) };
+        let extents = config.limits.extents;
+        let is_crowded = state.topics.extents() > extents / 2;
+        let wanted =
+            if is_crowded { entry_max } else { (live_bytes / (extents as u64).div_ceil(4)).max(ENTRY_BYTES_MIN) };
         let entry = if buggify!("small_relocation") { 1 } else { wanted.min(entry_max).min(step_max) };
         let share = entry.min(spare_bytes / needs as u64);
         let ahead = match is_crowded {
@@ -216,11 +245,11 @@ impl Relocator {
             false if is_late => share,
             false => share.min(config.log.segment_bytes_max / 4 / needs as u64),
         };
-        Limits { step: if is_late { step_max } else { entry }, entry, ahead }
+        Limits { step: if is_late { step_max } else { entry }, entry, ahead, extents }
     }
 }
 
-/// In bytes of frames.
+/// The sizes are in bytes of frames.
 #[derive(Clone, Copy)]
 struct Limits {
     step: u64,
@@ -228,6 +257,8 @@ struct Limits {
     /// An entry with fewer bytes also takes later records of its partition. Otherwise each segment would add an extent
     /// for each partition.
     ahead: u64,
+    /// The most extents of all partitions.
+    extents: usize,
 }
 
 /// The payloads of one step. The fold would accept each of them after `state`.
@@ -251,9 +282,13 @@ fn read(
                 if need.bytes < limits.ahead { (next_offset, limits.ahead) } else { (need.offsets.end, limits.entry) };
             let wanted = Need { offsets: need.offsets.start..end, ..need };
             let (relocation, body) = reader.relocation(&topics, wanted, last.as_ref(), bytes_max as usize)?;
-            if !matches!(state.try_out(Command::Relocate(relocation.clone())), Ok(Outcome::Relocated { .. })) {
+            let mut after = state.clone();
+            let outcome = after.try_out(Command::Relocate(relocation.clone()));
+            let fits = after.topics.extents() <= limits.extents.max(state.topics.extents());
+            if !fits || !matches!(outcome, Ok(Outcome::Relocated { .. })) {
                 break;
             }
+            state = after;
             (bytes, need.bytes) = (bytes + body.len() as u64, need.bytes.saturating_sub(body.len() as u64));
             payloads.push(
                 Relocation { begins_segment: std::mem::take(&mut begins_segment), ..relocation.clone() }.payload(&body),

@@ -2,6 +2,7 @@
 //! also if the caller has gone.
 
 use crate::backlog::Place;
+use crate::pending_growth::Admitted;
 use crate::types::TypeConfig;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
@@ -14,6 +15,7 @@ pub struct Responder<T: Send + 'static> {
     /// The permit limits the number of responders that a leader keeps while it cannot commit.
     _memory: Option<OwnedSemaphorePermit>,
     place: Option<Place>,
+    growth: Option<Admitted>,
 }
 
 impl<T: Send + 'static> Responder<T> {
@@ -21,9 +23,10 @@ impl<T: Send + 'static> Responder<T> {
     pub(crate) fn new_pair(
         memory: Option<OwnedSemaphorePermit>,
         place: Option<Place>,
+        growth: Option<Admitted>,
     ) -> (Responder<T>, OneshotReceiverOf<TypeConfig, T>) {
         let (sender, receiver) = OneshotResponder::new_pair();
-        (Responder { sender, _memory: memory, place }, receiver)
+        (Responder { sender, _memory: memory, place, growth }, receiver)
     }
 }
 
@@ -34,6 +37,8 @@ impl<T: Send + 'static> openraft::raft::responder::Responder<TypeConfig, T> for 
         if let (Some(place), Some(Ok(_))) = (self.place, written) {
             place.committed();
         }
+        // The caller's next entry must not find this one both applied and pending.
+        drop(self.growth);
         self.sender.on_complete(outcome);
     }
 }

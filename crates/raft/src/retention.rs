@@ -1,13 +1,16 @@
-//! Retention: the leader regularly trims each partition that exceeds the limits of its topic, and deletes idle groups.
-//! The limits are part of the log's state, and so is the age of the records: the leader counts the time.
+//! Retention: the leader regularly trims each partition that exceeds the limits of its topic, deletes idle groups, and
+//! forgets idle producers if their space is needed. The limits of topics are part of the log's state, and so is the age
+//! of the records: the leader counts the time.
 
 use crate::node::Node;
+use crate::peer::budget::payload_bytes_max;
 use crate::status::Role;
+use crate::storage::applied::Applied;
+use crate::trim_points::TrimPoints;
 use crate::types::Proposal;
-use seedlog_log::{Command, EntryId, Location, Outcome, PartitionId, PartitionState, ReadError, Reader, Retention};
+use seedlog_log::{Command, Outcome};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, select};
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
@@ -15,6 +18,11 @@ use std::time::Duration;
 const COUNT_EVERY: Duration = Duration::from_secs(60);
 /// The number of time counts in a short age limit.
 const COUNTS_PER_LIMIT: u64 = 16;
+/// A group with neither members nor offsets is deleted after this time.
+const UNUSED_GROUP_MS: u64 = 10 * 60_000;
+/// The most partitions in one trim, and the most bytes that each of them takes there.
+const TRIM_PARTITIONS_MAX: usize = 10_000;
+const TRIM_PARTITION_BYTES: usize = 40;
 
 /// The time that this leader has not counted yet.
 struct Uncounted {
@@ -26,11 +34,17 @@ struct Uncounted {
 pub async fn run(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
-    let (mut checked, mut freed) = (BTreeMap::new(), node.group.freed.subscribe());
+    let mut trim_points = TrimPoints::default();
+    let mut freed = node.group.freed.subscribe();
+    let has_work = |applied: &Applied| {
+        applied.kept_records > 0
+            || applied.has_groups
+            || applied.producer_bytes > node.config().limits.producer_bytes / 4
+    };
     loop {
         select! {
             _ = node.stopped() => return,
-            _ = node.progress().wait_for(|applied| applied.kept_records > 0 || applied.has_groups) => {}
+            _ = node.progress().wait_for(has_work) => {}
         }
         let status = node.monitor().status();
         if status.role == Role::Leader {
@@ -42,7 +56,8 @@ pub async fn run(node: Node) {
             };
             count(&node, uncounted).await;
             expire_groups(&node).await;
-            if let Err(error) = apply(&node, &mut checked).await {
+            forget_producers(&node).await;
+            if let Err(error) = apply(&node, &mut trim_points).await {
                 // This leader or the next one tries again. The log only keeps some records for too long.
                 tracing::warn!(%error, "cannot apply the retention limits; trying again");
             }
@@ -59,8 +74,8 @@ pub async fn run(node: Node) {
 /// Commits a time count if it is time for one. The leader also counts without an age limit, because a topic can get one
 /// later. A full disk takes only the counts that can lead to a trim.
 async fn count(node: &Node, uncounted: &mut Uncounted) {
-    let shortest = limited(node).1.iter().map(|it| it.retention.age_ms_max).filter(|limit| *limit > 0).min();
-    let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(group_retention_ms(node)));
+    let shortest = shortest_age_limit_ms(node);
+    let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(idle_ms_min(node)));
     let ran = uncounted.since.elapsed();
     if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
@@ -77,6 +92,21 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     uncounted.since = clock::now();
 }
 
+/// Among the topics that have records.
+fn shortest_age_limit_ms(node: &Node) -> Option<u64> {
+    let topics = node.monitor().state().topics;
+    let has_records = |id: &u32| topics.partition(*id).is_some_and(|partition| partition.kept_records() > 0);
+    let limits = topics.iter().filter_map(|topic| {
+        Some(topic.settings.limits().age_ms_max).filter(|ms| *ms > 0 && topic.partitions.iter().any(has_records))
+    });
+    limits.min()
+}
+
+/// The shortest time after which an idle group or producer can go.
+fn idle_ms_min(node: &Node) -> u64 {
+    group_retention_ms(node).min(node.config().limits.producer_idle_ms)
+}
+
 fn count_every(limit_ms: u64) -> Duration {
     COUNT_EVERY.min(Duration::from_millis(limit_ms / COUNTS_PER_LIMIT))
 }
@@ -84,7 +114,7 @@ fn count_every(limit_ms: u64) -> Duration {
 /// The longest time count. The leader may not have counted for long: the log was empty, the disk was full, or the
 /// process was paused. That time must not make a later commit old, or surprise the operator who sets an age limit.
 fn count_max(node: &Node) -> Duration {
-    count_every(group_retention_ms(node)) + node.config().retention_check
+    count_every(idle_ms_min(node)) + node.config().retention_check
 }
 
 fn group_retention_ms(node: &Node) -> u64 {
@@ -94,92 +124,40 @@ fn group_retention_ms(node: &Node) -> u64 {
 async fn expire_groups(node: &Node) {
     // The first time count after a commit may have begun before it.
     let idle_ms = group_retention_ms(node).saturating_add(count_max(node).as_millis() as u64);
-    let counted_ms = node.monitor().counted_ms();
-    let has_expired = node.applied().state.groups.has_expired(counted_ms, idle_ms);
+    let without_offsets_ms = idle_ms.min(UNUSED_GROUP_MS + count_max(node).as_millis() as u64);
+    let state = node.monitor().state();
+    let groups = state.groups.expired(state.ages.counted_ms(), idle_ms, without_offsets_ms).count();
     // After an error, the next check tries again.
-    if has_expired && node.submit_command(Command::ExpireGroups { idle_ms }).await.is_ok() {
-        tracing::info!("deleted the groups that were idle for {:?}", node.config().group_retention);
+    if groups > 0 && node.submit_command(Command::ExpireGroups { idle_ms, without_offsets_ms }).await.is_ok() {
+        tracing::info!(groups, "deleted idle groups");
     }
 }
 
-/// A partition that has records and a limit.
-#[derive(Clone, PartialEq, Eq)]
-struct Limited {
-    partition: PartitionState,
-    location: Location,
-    retention: Retention,
-    /// The entries before this index have reached the age limit. 0 without such a limit.
-    aged_index: u64,
-    /// The start of the newest segment. A size limit trims only up to such a start.
-    boundary: Option<u64>,
-}
-
-/// The last applied entry, and the partitions with records and a limit after it.
-fn limited(node: &Node) -> (Option<EntryId>, Vec<Limited>) {
-    let applied = node.applied();
-    let boundary = applied.last.and_then(|last| node.log_store().reader().last_boundary(last.index));
-    let (state, mut limited) = (&applied.state, Vec::new());
-    for topic in state.topics.iter().filter(|topic| !topic.settings.limits().keeps_all()) {
-        let retention = topic.settings.limits();
-        let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.older_than(retention.age_ms_max) };
-        let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
-        let with_records = partitions.filter(|partition| partition.kept_records() > 0);
-        limited.extend(with_records.map(|&partition| Limited {
-            partition,
-            location: state.topics.location(partition.id),
-            retention,
-            aged_index,
-            boundary,
-        }));
-    }
-    (applied.last, limited)
-}
-
-impl Limited {
-    /// The first offset that the limits keep. `index` is the last applied entry.
-    fn point(&self, reader: &Reader, index: u64) -> Result<u64, ReadError> {
-        let Limited { partition, location, retention, aged_index, .. } = self;
-        let by_age = if *aged_index == 0 { 0 } else { reader.age_point(partition, location, *aged_index)? };
-        let by_size = if retention.bytes_max == 0 {
-            0
-        } else {
-            reader.size_point(partition, location, index, retention.bytes_max)?
-        };
-        Ok(by_age.max(by_size))
+async fn forget_producers(node: &Node) {
+    let Some(command) = node.config().limits.forget_producers(&node.monitor().state()) else { return };
+    if node.submit_command(command).await.is_ok() {
+        tracing::info!("forgot the longest idle producers, because new ones need their share of `memory`");
     }
 }
 
-/// Proposes one trim for all partitions that exceed a limit. `checked` has the partitions that needed no trim, so that
-/// an unchanged partition causes no read.
-async fn apply(node: &Node, checked: &mut BTreeMap<PartitionId, Limited>) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let (last, limited) = limited(node);
-    let (same, changed): (Vec<_>, Vec<_>) =
-        limited.into_iter().partition(|it| checked.get(&it.partition.id) == Some(it));
-    *checked = same.into_iter().map(|it| (it.partition.id, it)).collect();
-    if changed.is_empty() {
+/// Trims the partitions that exceed a limit.
+async fn apply(node: &Node, trim_points: &mut TrimPoints) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let applied = node.applied().clone();
+    if !trim_points.needs_search(&applied) {
         return Ok(());
     }
-    node.durable(last).await?;
-    let (reader, index) = (node.log_store().reader().clone(), last.map_or(0, |last| last.index));
-    let found: Vec<_> = blocking(move || changed.into_iter().map(|it| (it.point(&reader, index), it)).collect()).await;
-    let (mut points, mut unreadable) = (Vec::new(), Ok(()));
-    for (point, limited) in found {
-        match point {
-            Ok(point) if point > limited.partition.first_offset => {
-                points.push((limited.partition.id, point, limited.retention))
-            }
-            Ok(_) => _ = checked.insert(limited.partition.id, limited),
-            // A relocation has moved the records, and the next check finds them.
-            Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
-            // Damage in one partition does not stop the retention of the others.
-            Err(error) => unreadable = Err(error),
+    node.durable(applied.last).await?;
+    let reader = node.log_store().reader().clone();
+    let mut searching = std::mem::take(trim_points);
+    let found;
+    (found, *trim_points) = blocking(move || (searching.find(&reader, &applied), searching)).await;
+
+    for points in found.points.chunks(TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES)) {
+        if let Outcome::Trimmed(trimmed) = node.submit_command(Command::ApplyRetention(points.to_vec())).await?
+            && let partitions @ 1.. = trimmed.len()
+        {
+            tracing::info!(partitions, "trimmed by retention");
         }
     }
-    if !points.is_empty()
-        && let Outcome::Trimmed(trimmed) = node.submit_command(Command::ApplyRetention(points)).await?
-        && let partitions @ 1.. = trimmed.len()
-    {
-        tracing::info!(partitions, "trimmed by retention");
-    }
-    Ok(unreadable?)
+    found.unreadable.map_or(Ok(()), |error| Err(error.into()))
 }

@@ -1,6 +1,6 @@
 //! The settings of a node, and the configuration of openraft that follows from them.
 
-use seedlog_log::FeatureLevel;
+use seedlog_log::{FeatureLevel, StateLimits};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_trace::Tracer;
@@ -28,6 +28,8 @@ pub struct NodeConfig {
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
+    /// How far this node lets the state grow while it leads.
+    pub limits: StateLimits,
     /// The interval between heartbeats. All other times of Raft follow from it. It must be longer than a round trip and
     /// a sync together.
     pub heartbeat: Duration,
@@ -67,6 +69,7 @@ impl NodeConfig {
             dialer: Dialer::default(),
             level: FeatureLevel::SUPPORTED,
             log: seedlog_log::Config::default(),
+            limits: StateLimits::of(Budget::current()),
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
             produce_bytes_max: 4 << 20,

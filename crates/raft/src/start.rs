@@ -10,6 +10,7 @@ use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
 use crate::node::{Group, Node, reason_of};
 use crate::peer::{Forwarder, Network, Peers};
+use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
 use crate::ready;
 use crate::relocation;
@@ -44,6 +45,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use tokio::sync::{Mutex, Semaphore};
+
+/// A smaller checkpoint takes hardly longer than the syncs that each new segment needs.
+const DEFERRED_CHECKPOINT_BYTES_MIN: u64 = 256 << 10;
 
 impl Node {
     /// Opens the log in `group_dir` and starts Raft. If the log is empty and `config.bootstrap` is set, the node
@@ -119,7 +123,7 @@ impl Node {
             storage.state.clone(),
             storage.progress.clone(),
             freed.clone(),
-            config.log.segment_bytes_max,
+            config.log.clone(),
         );
         spawn_until_stopped(&stop, freeing);
         let (ended_calls, calls) = EndedCalls::new(config.tracer.clone());
@@ -158,6 +162,7 @@ impl Node {
                 held_back: watch::channel(None).0,
                 disk_full_refusals: watch::channel(0).0,
                 backlog,
+                pending_growth: PendingGrowth::new(),
                 late_clock: LateClock::default(),
                 late_majority: LateClock::default(),
                 change_lock: Mutex::new(()),
@@ -222,6 +227,11 @@ fn log_config(config: &NodeConfig, owner: Identity) -> Config {
     if buggify!("one_open_segment") {
         log_config.open_segments_max = 1;
     }
+    if buggify!("growing_index") {
+        log_config.grown_segment_bytes_max = log_config.segment_bytes_max;
+    }
+    log_config.deferred_checkpoint_bytes_min =
+        if buggify!("deferred_checkpoints") { 0 } else { DEFERRED_CHECKPOINT_BYTES_MIN };
     log_config
 }
 

@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::partition::Partition;
 use rand::Rng as _;
 use seedlog_log::{
-    Command, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
+    Command, Growth, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
 };
 use seedlog_runtime::clock;
 use std::sync::Arc;
@@ -91,6 +91,7 @@ impl Topics {
             Some(topic) => Command::SetTopic { topic, change },
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
+        self.node.config().limits.admit_command(&state, &command, Growth::default())?;
         topic_of(state.try_out(command)?)
     }
 
@@ -163,12 +164,12 @@ impl Topic {
 impl Monitor {
     /// Sorted by name.
     pub fn topics(&self) -> Vec<TopicInfo> {
-        self.node.applied().state.topics.infos()
+        self.state().topics.infos()
     }
 
     /// Sorted.
     pub fn topic_names(&self) -> Vec<String> {
-        self.node.applied().state.topics.iter().map(|topic| topic.name.to_string()).collect()
+        self.state().topics.iter().map(|topic| topic.name.to_string()).collect()
     }
 
     pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
@@ -182,7 +183,7 @@ impl Monitor {
 
     /// The length of the frames of all records. After a trim, this is an estimate.
     pub fn live_bytes(&self) -> u64 {
-        self.node.applied().state.topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
+        self.state().topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
     }
 
     /// How many producers the log remembers.

@@ -1,13 +1,12 @@
 //! The types of openraft as seedlog uses them, and their conversion to and from entries of the log.
 
 use crate::rt::Rt;
-use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
 use bytes::Bytes;
 use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
-use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Command, Entry, EntryId, FeatureLevel, Kind, Outcome};
+use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Entry, EntryId, FeatureLevel, Kind, Outcome};
 use serde::{Deserialize, Serialize};
 
 /// Standard Raft: a log id is (term, index), so that at most one leader exists per term.
@@ -74,33 +73,6 @@ impl Proposal {
     pub(crate) fn kind(&self) -> Kind {
         if self.command { Kind::Command } else { Kind::Records }
     }
-}
-
-/// Whether an entry needs neither the memory of records nor free disk space. The reserve of the disk exists so that an
-/// operator can delete records on a full disk. Nothing that a producer or a reader causes may use it.
-pub fn may_use_reserve(command: bool, payload: &[u8]) -> bool {
-    let is_bounded = |command: Command| command.comes_from_clients() || matches!(command, Command::Relocate(_));
-    command && !Command::decode(payload).is_ok_and(is_bounded)
-}
-
-/// The purpose for which a leader reserves disk space for an entry. `None` for a command that it always takes, because an
-/// administrator cannot repeat it without end.
-pub fn purpose(command: bool, payload: &[u8]) -> Option<Purpose> {
-    if !command {
-        return Some(Purpose::Records);
-    }
-    match Command::decode(payload).ok()? {
-        Command::Relocate(_) => Some(Purpose::Freeing),
-        Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(Purpose::TopicChange),
-        // A node proposes an empty trim when it has lost the end of its log.
-        Command::Trim(points) if !points.is_empty() => Some(Purpose::Trim),
-        other => other.comes_from_clients().then_some(Purpose::Records),
-    }
-}
-
-/// A relocation needs memory as records do. It may use three quarters of the reserve, because it frees space.
-pub fn is_relocation(command: bool, payload: &[u8]) -> bool {
-    command && matches!(Command::decode(payload), Ok(Command::Relocate(_)))
 }
 
 mod serde_bytes_as_vec {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
-use seedlog_log::{CheckedBytes, Entry, EntryId, Identity, Kind};
+use seedlog_log::{CheckedBytes, Entry, EntryId, Identity, Kind, RAFT_GROUP};
 use tonic::Status;
 
 /// A peer's message that lacks a field, or has an invalid one.
@@ -40,7 +40,7 @@ pub fn intact(bytes: Bytes, crc: Option<u32>) -> Result<CheckedBytes, Malformed>
 
 pub fn route(me: Identity, to: u64) -> v1::Route {
     let cluster_id = Bytes::copy_from_slice(&me.cluster_id.to_le_bytes());
-    v1::Route { cluster_id, to, from: me.node_id, group: 0 }
+    v1::Route { cluster_id, to, from: me.node_id, group: RAFT_GROUP }
 }
 
 /// The node and the Raft group to which a route leads.

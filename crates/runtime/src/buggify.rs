@@ -26,7 +26,7 @@ const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str
 }
 
 /// All points.
-pub const POINTS: [Point; 15] = [
+pub const POINTS: [Point; 19] = [
     alone("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     alone("early_seal", 600, "the writer seals its last batch although the log is busy"),
     alone("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -37,6 +37,10 @@ pub const POINTS: [Point; 15] = [
     alone("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
     alone("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
     alone("small_relocation", 600, "a relocation entry has only one batch"),
+    alone("deferred_checkpoints", 1_000, "a node writes even a small checkpoint after it has begun the next segment"),
+    alone("growing_index", 1_000, "a full index grows while its segment is small compared with a checkpoint"),
+    alone("small_pieces", 1_000, "a checkpoint travels in pieces of 128 bytes"),
+    in_a_cluster("early_redirect", 600, "the leader sends a Kafka consumer to a follower although it is hardly behind"),
     in_a_cluster("few_entries", 600, "a follower is sent one entry at a time"),
     in_a_cluster("append_ended", 30, "a follower ends the stream of appends, and the leader begins another"),
     in_a_cluster("autopilot_hesitates", 600, "the leader leaves a change of the membership for later"),
@@ -62,19 +66,6 @@ pub const fn happens(_point: &'static str) -> bool {
 #[cfg(madsim)]
 pub fn happens(point: &'static str) -> bool {
     crate::sim::buggified(point)
-}
-
-/// A limit of the log's state, which the simulation may lower so that a short run reaches it. It is the same for all
-/// nodes of a run, because all replicas must compute the same state.
-#[cfg(not(madsim))]
-#[inline(always)]
-pub const fn scaled(limit: usize) -> usize {
-    limit
-}
-
-#[cfg(madsim)]
-pub fn scaled(limit: usize) -> usize {
-    crate::sim::scaled(limit)
 }
 
 pub const fn is_declared(point: &str) -> bool {

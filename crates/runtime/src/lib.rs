@@ -36,7 +36,6 @@ pub mod watch;
 pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
-pub use buggify::scaled;
 pub use in_turn::in_turn;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};

@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{BackupRequest, BackupResponse};
-use seedlog_log::{CheckedBytes, put_frame};
+use seedlog_log::put_frame;
 use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -57,14 +57,20 @@ async fn send(
         }?;
         answer = BackupResponse::default();
         match part {
-            BackupPart::Start(start) => {
-                next = start.next_index();
+            BackupPart::Start { next_index, checkpoint } => {
+                next = next_index;
                 // The purge relied on relocations, which may come after the end so far.
                 (end_index, answer.confirmed) =
                     node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
                 answer.end_index = end_index;
-                let checkpoint = CheckedBytes::from(start.encode());
-                (answer.checkpoint_crc, answer.checkpoint) = (checkpoint.crc(), checkpoint.into_bytes());
+                for piece in checkpoint.iter() {
+                    // The outer loop sends the last piece.
+                    if !answer.checkpoint.is_empty() && answers.send(Ok(answer.clone())).await.is_err() {
+                        return Ok(());
+                    }
+                    answer.checkpoint_crc = piece.crc();
+                    answer.checkpoint = piece.into_bytes();
+                }
             }
             BackupPart::Entries(entries) => {
                 next += entries.len() as u64;

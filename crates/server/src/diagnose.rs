@@ -5,7 +5,8 @@ use crate::program::finding;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
-    Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, SetLogLevelsRequest, SetLogLevelsResponse,
+    Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, LimitWarning, SetLogLevelsRequest,
+    SetLogLevelsResponse,
 };
 use seedlog_runtime::{clock, in_turn};
 use std::time::Duration;
@@ -31,10 +32,11 @@ impl Service {
         self.open_cluster()?;
         let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         answer.findings.extend(self.held_back().map(held_back));
+        answer.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
         {
             let _turn = self.turn_for_all_offsets().await;
             let (groups, topics) = self.monitor().groups();
-            answer.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()));
+            answer.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()).await);
         }
         if let Some(program) = self.program() {
             let looking = program.clone();
@@ -60,4 +62,8 @@ impl Service {
 
 fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
     finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
+}
+
+fn near_limit(LimitWarning { what, advice, .. }: LimitWarning) -> Finding {
+    finding("NEAR_LIMIT", Certainty::Certain, what, &advice)
 }

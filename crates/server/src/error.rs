@@ -15,6 +15,9 @@ impl Service {
         {
             tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
         }
+        if let ProduceError::Refused(refusal @ Refusal::ProducerLimit { .. }) = error {
+            self.limit_warnings().log_refusal(refusal);
+        }
         self.explained(produce(error, name_or_default(topic)))
     }
 
@@ -106,6 +109,7 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         Refusal::SequenceGap { sequence, expected } => ApiError::SequenceGap { sequence, expected },
         Refusal::EpochTooOld { epoch, current } => ApiError::EpochTooOld { epoch, current },
         Refusal::ProducerForgotten { id } => ApiError::ProducerForgotten { id },
+        Refusal::ProducerLimit { bytes, max } => ApiError::ProducerLimit { bytes, max },
         Refusal::ProducerExists => ApiError::NotReady { what: "the random producer id is taken".to_owned() },
         // The topic existed when this node proposed the entry.
         Refusal::UnknownTopic => ApiError::TopicDeleted { name },

@@ -44,7 +44,7 @@ pub fn add_log(services: Services, service: Service) -> Services {
     services
         .on_undecodable(Arc::new(undecodable))
         .add(log)
-        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(seedlog_log::GROUP_BYTES_MAX))
+        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(crate::limits::group_request_bytes_max()))
         .add(AdminServer::new(grpc).max_decoding_message_size(SMALL_REQUEST_BYTES_MAX))
 }
 

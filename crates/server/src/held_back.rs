@@ -2,7 +2,6 @@
 
 use crate::service::Service;
 use seedlog_api::v1::HeldBack;
-use seedlog_log::EXTENTS_MAX;
 use seedlog_raft::Obstacle;
 
 const DELETE: &str =
@@ -36,10 +35,11 @@ impl Service {
                 "wait for the repair, which needs another node with these records",
             ),
             Obstacle::Extents => {
+                let max = self.monitor().limits().extents;
                 let why = format!(
-                    "the relocated records have reached the limit of {EXTENTS_MAX} extents; the largest topics: {names}"
+                    "the relocated records have reached the limit of {max} extents; the largest topics: {names}"
                 );
-                (format!("{dead}, because {why}"), "move these topics to another cluster")
+                (format!("{dead}, because {why}"), "give all nodes more `memory`")
             }
         };
         Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{other_way}; or {DELETE}") })

@@ -27,6 +27,7 @@ mod held_back;
 pub mod http;
 mod kafka;
 mod leader_hint;
+mod limit_warnings;
 mod limits;
 mod member_calls;
 #[cfg(not(madsim))]

@@ -1,7 +1,9 @@
 //! Limits for the size of a request and its answer.
 
+use seedlog_log::StateLimits;
 use seedlog_log::WriteLimits;
 use seedlog_records::HEADER_BYTES;
+use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 
 /// The most records in one answer. Each needs at most 64 bytes of framing, so an answer with [`READ_BYTES_MAX`] and one
@@ -78,6 +80,14 @@ impl Limits {
         check_range("in_flight_max", self.in_flight_max, 1, 1 << 16)?;
         check_range("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)
     }
+}
+
+/// A list of topics or groups ends with the one that passes this size.
+pub const LIST_BYTES: usize = 1 << 20;
+
+/// The most bytes of a join, or of a commit over gRPC: what one group may have with the memory of this node.
+pub fn group_request_bytes_max() -> usize {
+    StateLimits::of(Budget::current()).one_group_bytes()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Action, CLUSTER, Identity};
-use seedlog_log::{TopicChange, TopicId, TopicInfo, is_reserved};
+use seedlog_log::{TopicChange, TopicId, TopicInfo, User, is_reserved};
 use seedlog_raft::{Group, Monitor, Node, Partition, Topic};
 
 /// A caller who may do any of these with a group may list and describe it.
@@ -65,6 +65,15 @@ impl Service {
     pub(crate) async fn open_list(&self) -> Result<Vec<TopicInfo>, ApiError> {
         self.confirm().await?;
         Ok(self.monitor().topics().into_iter().filter(|topic| self.may_see(&topic.name)).collect())
+    }
+
+    /// Whether the caller may learn the name of this user of a limit. A producer's id lets a client write in its name.
+    pub(crate) fn may_see_user(&self, user: &User) -> bool {
+        match user {
+            User::Topic(name) => self.may_see(name),
+            User::Group(name) => self.may_see_group(name),
+            User::Producer(_) => self.may(&[Action::Admin], CLUSTER),
+        }
     }
 
     /// Returns when this node has applied all that was acknowledged before this call. Asks the leader, for a caller

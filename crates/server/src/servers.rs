@@ -4,6 +4,7 @@ use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{GetServersResponse, Role, Server};
 use seedlog_raft::{Status, SyncLatency, Unready};
+use seedlog_runtime::memory::Budget;
 use std::time::Duration;
 
 /// How long a call waits until this node is ready and knows the members.
@@ -34,6 +35,8 @@ impl Service {
                 server.problems = crate::findings::problems(self.monitor());
                 server.problems.extend(self.program().and_then(|program| program.damaged_file()));
                 server.held_back = self.held_back();
+                server.limit_warnings = self.limit_warnings().current(self.monitor(), |user| self.may_see_user(user));
+                server.memory_bytes = Budget::current().bytes() as u64;
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);
                 server.heartbeat_ms_least = least.as_millis() as u64;

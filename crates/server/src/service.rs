@@ -4,6 +4,7 @@ use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
 use crate::guard::GuardedNode;
+use crate::limit_warnings::LimitWarnings;
 use crate::limits::Limits;
 use crate::member_calls::MemberCalls;
 use crate::partitioning::RoundRobin;
@@ -19,7 +20,7 @@ use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::Semaphore;
 
 /// What the node knows from gossip. Empty if it does not gossip.
@@ -61,6 +62,7 @@ struct Shared {
     auto_create_topics: bool,
     kafka_partitions: u32,
     round_robin: RoundRobin,
+    redirects: AtomicUsize,
     was_without_room: AtomicBool,
     calls: Arc<Calls>,
     traffic: Arc<Traffic>,
@@ -68,6 +70,7 @@ struct Shared {
     /// Has a permit for each compressed batch that may be checked now.
     decompressions: Arc<Semaphore>,
     member_calls: MemberCalls,
+    limit_warnings: LimitWarnings,
     /// Has one permit, for the diagnosis that reads the node's files.
     diagnoses: Arc<Semaphore>,
     /// Has one permit. See [`Service::turn_for_all_offsets`].
@@ -101,12 +104,14 @@ impl Service {
             auto_create_topics: true,
             kafka_partitions: 1,
             round_robin: RoundRobin::default(),
+            redirects: AtomicUsize::new(0),
             was_without_room: AtomicBool::new(false),
             calls,
             traffic: Arc::default(),
             decoder: Decoder::default(),
             decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
             member_calls: MemberCalls::default(),
+            limit_warnings: LimitWarnings::default(),
             diagnoses: Arc::new(Semaphore::new(1)),
             walks: Semaphore::new(1),
             #[cfg(feature = "http")]
@@ -240,6 +245,11 @@ impl Service {
         &self.shared.round_robin
     }
 
+    /// Counts the connections that are sent to followers, so that these take turns.
+    pub(crate) fn next_redirect(&self) -> usize {
+        self.shared.redirects.fetch_add(1, Ordering::Relaxed)
+    }
+
     pub(crate) fn stopping(&self) -> &Stopping {
         &self.shared.stopping
     }
@@ -252,6 +262,10 @@ impl Service {
     #[cfg(feature = "http")]
     pub(crate) fn activity(&self) -> &crate::activity::Activity {
         &self.shared.activity
+    }
+
+    pub(crate) fn limit_warnings(&self) -> &LimitWarnings {
+        &self.shared.limit_warnings
     }
 
     pub(crate) fn member_calls(&self) -> &MemberCalls {

@@ -1,8 +1,10 @@
 //! The calls of `log.v1.AdminService` that list, describe and change topics.
 
+use crate::limits::LIST_BYTES;
 use crate::open::Target;
 use crate::service::Service;
 use crate::topic_configs::key_named;
+use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest,
@@ -27,10 +29,21 @@ impl Service {
 
     /// # Errors
     /// If the caller may use no topic, or if there is no leader.
-    pub async fn list_topics(&self, ListTopicsRequest {}: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
+    pub async fn list_topics(&self, request: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
         let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
         // The list can be large, so no call holds it while waiting for the disk.
-        let topics = self.open_list().await?.into_iter().map(shown).collect();
+        self.confirm().await?;
+        let all = self.monitor().state().topics;
+        let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see(&topic.name));
+        let mut topics = Vec::new();
+        let mut list_bytes = 0;
+        while list_bytes <= LIST_BYTES
+            && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(shown)
+        {
+            list_bytes += topic.encoded_len();
+            topics.push(topic);
+        }
+
         let (segments, (relocated_bytes, _)) =
             (u32::try_from(disk.segments).unwrap_or(u32::MAX), self.monitor().relocated());
         Ok(ListTopicsResponse {
@@ -39,6 +52,7 @@ impl Service {
             bytes: disk.bytes,
             live_bytes: self.monitor().live_bytes(),
             relocated_bytes,
+            has_more: wanted.next().is_some(),
         })
     }
 

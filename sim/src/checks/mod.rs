@@ -17,6 +17,7 @@ pub mod raft;
 pub mod readiness;
 mod recovery;
 pub mod retention;
+pub mod same_state;
 pub mod served;
 pub mod space;
 pub mod stalled_disk;
@@ -28,7 +29,7 @@ use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 23] = [
+pub const ALL: [(&str, Check); 25] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -49,6 +50,8 @@ pub const ALL: [(&str, Check); 23] = [
     ("feature level", noticed),
     ("kafka", noticed),
     ("groups", noticed),
+    ("limits", noticed),
+    ("same state", noticed),
     ("mirror", noticed),
     ("backup", noticed),
     ("situation", noticed),
@@ -72,7 +75,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 }
 
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`], [`stalled_disk`], [`steps`],
-/// [`readiness`], [`groups`], [`space`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
+/// [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
 /// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())

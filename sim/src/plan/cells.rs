@@ -10,7 +10,15 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 63] = [
+const RARE: [&str; 71] = [
+    "producer_refused",
+    "new_group_refused",
+    "group_growth_refused",
+    "large_group_refused",
+    "too_many_groups",
+    "admitted_group_committed",
+    "too_many_topics",
+    "kafka_member_refused",
     "relocated",
     "runs_that_relocate",
     "old_topic_relocated",
@@ -80,7 +88,8 @@ const RARE: [&str; 63] = [
 const RARE_ALONE: [&str; 1] = ["rot_refused"];
 
 /// Only in clusters of several nodes.
-const RARE_IN_A_CLUSTER: [&str; 25] = [
+const RARE_IN_A_CLUSTER: [&str; 26] = [
+    "kafka_fetch_redirected",
     "generation_outlived_a_leader",
     "leader_changed_in_a_rebalance",
     "truncated_in_memory",
@@ -131,7 +140,14 @@ const RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR: [&str; 6] =
 pub const OPTIONAL: [&str; 2] = ["mixed_versions", "produce_outlived_its_topic"];
 
 /// States that a sweep of a hundred seeds may miss, but not one of five hundred.
-const RARER: [&str; 4] = ["rot_harmless", "small_file_rotten", "whole_window_repeated", "tail_far_behind"];
+const RARER: [&str; 6] = [
+    "too_many_partitions",
+    "extents_at_the_limit",
+    "rot_harmless",
+    "small_file_rotten",
+    "whole_window_repeated",
+    "tail_far_behind",
+];
 
 /// Only in clusters of one node.
 const RARER_ALONE: [&str; 1] = ["rot_unread"];

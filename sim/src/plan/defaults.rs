@@ -15,7 +15,6 @@ impl Default for Config {
             dead_server_grace_ms: 86_400_000,
             in_flight_bytes_max: 128 << 10,
             reserve_bytes: 512 << 10,
-            producers_max: 1_000,
             disk_step_us_max: 400,
             scrub_bytes_per_s: 0,
             scrub_pause_ms: 0,
@@ -110,7 +109,6 @@ mod tests {
             dead_server_grace_ms = 86400000
             in_flight_bytes_max = 131072
             reserve_bytes = 524288
-            producers_max = 1000
             disk_step_us_max = 400
             scrub_bytes_per_s = 0
             scrub_pause_ms = 0

@@ -2,7 +2,9 @@
 
 use super::draw::{RESERVE_BYTES, draw};
 use super::fault::SCATTERED;
-use super::{Buggified, Config, Fault, Network, Plan, Planned, Target, Way, Workload, buggify, topics, upgrade};
+use super::{
+    Buggified, Config, Fault, Limits, Network, Plan, Planned, Target, Way, Workload, buggify, topics, upgrade,
+};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
@@ -83,7 +85,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         |fault: &Fault| matches!(fault, Fault::Overtaken { .. } | Fault::Outvoted { restarts: true, .. });
     let has_small_segments = faults.iter().any(|planned| fills_segments(&planned.fault));
     let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
-    let producers_max = draw_producers_max(seed);
+    let mut limits = Limits::draw(seed);
     let config = Config {
         segment_bytes_max: 1 << rng.random_range(12..=16).min(if has_small_segments { 13 } else { 16 }),
         index_rows_max: 1 << rng.random_range(3..=9),
@@ -94,7 +96,6 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         dead_server_grace_ms: Config::default().dead_server_grace_ms,
         in_flight_bytes_max: 128 << 10,
         reserve_bytes: RESERVE_BYTES,
-        producers_max,
         disk_step_us_max: 50 << rng.random_range(0..=8),
         scrub_bytes_per_s: 1 << rng.random_range(20..=24),
         scrub_pause_ms: rng.random_range(200..=3_000),
@@ -132,8 +133,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         burst_calls: if has_large_batches { 4 } else { 1 },
         pause_ms_mean: rng.random_range(5..=120),
         trim_ms_mean: if rng.random_bool(0.5) { 0 } else { rng.random_range(500..=4_000) },
-        // More producers than a small table remembers.
-        exactly_once: rng.random_range(0..=2).max(if producers_max < 10 { producers_max as u32 + 1 } else { 0 }),
+        // More producers than a tiny limit has room for.
+        exactly_once: rng.random_range(0..=2).max(if limits.producer_bytes > 0 { 4 } else { 0 }),
         appenders: rng.random_range(0..=1),
         fencers: if rng.random_bool(0.6) { 0 } else { 2 },
         fetchers: rng.random_range(0..=2),
@@ -152,6 +153,13 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         patient_members: if groups.random_bool(0.2) { 3 } else { 0 },
         kafka_members: groups.random_bool(0.5).into(),
     };
+    if workload.members + workload.patient_members > 0 {
+        limits.groups = 0;
+    }
+    if limits.groups > 0 {
+        workload.kafka_members = 0;
+        workload.kafka_admin = false;
+    }
     if has_large_batches {
         (workload.record_bytes_max, workload.batch_records_max) = (4 << 10, 8);
         // A request carries one or two such batches, so a node that was down catches up slowly.
@@ -201,6 +209,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         network,
         workload,
         topics: topics::draw(seed),
+        limits,
         faults,
         previous_version,
         to_next_version,
@@ -209,12 +218,6 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         failure: None,
         mirror: None,
     }
-}
-
-/// How many producers the log remembers.
-fn draw_producers_max(seed: u64) -> usize {
-    let mut rng = keyed(seed, &["plan".into(), "producers_max".into()]);
-    if rng.random_bool(0.7) { 1_000 } else { rng.random_range(2..=4) }
 }
 
 /// The numbers of producers and consumers that know the whole cluster; none if the cluster has one node.

@@ -40,6 +40,7 @@ impl Plan {
         let all = if self.nodes == 1 { &OF_A_NODE[..] } else { &OF_A_CLUSTER };
         let focus = all[((self.seed / 5 * 2 + nth) % all.len() as u64) as usize];
         self.faults.clear();
+        self.limits = Default::default();
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
         let Workload { kafka_producers, kafka_readers, kafka_members, .. } = self.workload;
         self.workload =
@@ -221,7 +222,9 @@ fn filling_disk(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.trouble_ms = 300;
     let free_bytes = rng.random_range(RESERVE_BYTES / 8..RESERVE_BYTES / 4);
     plan.then(Target::Leader, Fault::DiskFull { for_ms: 1_500, free_bytes }, 1_600);
-    (plan.config.producers_max, plan.workload.exactly_once, plan.workload.kafka_producers) = (2, 3, 1);
+    plan.limits.producer_bytes = 700;
+    plan.workload.exactly_once = 3;
+    plan.workload.kafka_producers = 1;
     for _ in 0..30 {
         let free_bytes = RESERVE_BYTES + rng.random_range(2 << 10..8 << 10);
         plan.then(Target::Leader, Fault::DiskFull { for_ms: 199, free_bytes }, 200);

@@ -90,7 +90,7 @@ impl Plan {
             ..destination.workload
         };
         destination.topics = Topics::default();
-        destination.config.producers_max = self.config.producers_max;
+        destination.limits = Default::default();
         destination.site = DESTINATION;
         destination.network = self.network.clone();
         destination.trouble_ms = self.trouble_ms;

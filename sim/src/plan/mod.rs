@@ -9,6 +9,7 @@ mod expand;
 mod failure;
 mod fault;
 mod focus;
+mod limits;
 mod mirror;
 mod point;
 mod topics;
@@ -19,6 +20,7 @@ pub use cells::{OPTIONAL, kinds, rare, rarer};
 pub use expand::{MESSAGE_OVERHEAD_BYTES, plan};
 pub use failure::Failure;
 pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
+pub use limits::Limits;
 pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
 pub use topics::{NAMES, Topics};
@@ -55,6 +57,8 @@ pub struct Plan {
     pub workload: Workload,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub topics: Topics,
+    #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
+    pub limits: Limits,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Planned>,
     /// The numbers of the nodes that start as the last release.
@@ -89,8 +93,6 @@ pub struct Config {
     pub in_flight_bytes_max: usize,
     /// With less free space than this, the node refuses records.
     pub reserve_bytes: u64,
-    /// How many producers the log remembers. This applies to all nodes, and with a mirror also to the destination.
-    pub producers_max: usize,
     /// The longest time of one disk operation on a healthy disk, in microseconds.
     pub disk_step_us_max: u64,
     /// How fast the scrub reads; 0 turns it off.

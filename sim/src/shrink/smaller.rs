@@ -148,8 +148,12 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 8] = [
+    let changes: [fn(&mut Plan); 12] = [
         |plan| plan.workload.kafka_admin = false,
+        |plan| plan.limits.producer_bytes = 0,
+        |plan| plan.limits.groups = 0,
+        |plan| plan.limits.exact_topics = false,
+        |plan| plan.limits.extents = 0,
         |plan| plan.workload.trim_ms_mean = 0,
         |plan| plan.workload.retention_ms_mean = 0,
         |plan| plan.workload.backup_ms_mean = 0,

@@ -26,18 +26,22 @@ struct Registered {
     /// The number of records so far, in all partitions and epochs.
     made: u64,
     open: Vec<Open>,
+    /// The log has applied the registration or a batch of the producer after this time.
+    active_ns: u64,
 }
 
 pub async fn produce(mut maker: Maker) {
     let mut caller = maker.caller();
     while !maker.is_over() {
         maker.back_off().await;
-        let Ok(id) = caller.client().register_producer().await else {
+        let active_ns = now_ns();
+        let registered = caller.client().register_producer().await;
+        let Ok(id) = registered.inspect_err(|error| note_limit(&maker.world, error)) else {
             caller.failed();
             continue;
         };
         let next = vec![ProducerSequence { id, epoch: 0, sequence: 0 }; maker.partitions() as usize];
-        let mut producer = Registered { next, made: 0, open: Vec::new() };
+        let mut producer = Registered { next, made: 0, open: Vec::new(), active_ns };
         producer.work(&mut maker, &mut caller).await;
         producer.give_up(&maker.world, |_| true);
     }
@@ -55,7 +59,11 @@ impl Registered {
                 continue;
             };
             let added = self.add(maker);
+            let sent_ns = now_ns();
             let (acked, error) = self.exchange(maker, requests, answers).await;
+            if acked > self.open.len() - added {
+                self.active_ns = sent_ns;
+            }
             if error.is_none() && maker.rng.random_bool(0.05) {
                 // The client acts as if the answers were lost, and asks another node.
                 stream = None;
@@ -73,8 +81,10 @@ impl Registered {
                 None => continue,
             };
             stream = None;
+            note_limit(&maker.world, &error);
             if is_forgotten(&maker.world, &error) {
-                // Each registration makes the log forget another producer, which must get some time to write.
+                self.check_idle(maker);
+                // The other producers must get some room to write.
                 return madsim::time::sleep(pause(600, &mut maker.rng)).await;
             }
             let Open { call, is_bad, .. } = self.open[0];
@@ -87,6 +97,15 @@ impl Registered {
                 self.give_up(&maker.world, |open| open.call.place == call.place);
                 self.raise_epoch(&maker.world, call.place);
             }
+        }
+    }
+
+    /// The log has forgotten the producer. Half of the idle time allows for a time count and for clocks that run fast.
+    fn check_idle(&self, maker: &Maker) {
+        let idle_ms = (now_ns() - self.active_ns) / 1_000_000;
+        if idle_ms < maker.plan.limits.producer_idle_ms / 2 {
+            let what = format!("the producer of client {} is forgotten {idle_ms} ms after it was active", maker.client);
+            maker.world.complain("limits", what);
         }
     }
 
@@ -150,6 +169,12 @@ impl Registered {
         for open in self.open.extract_if(.., |open| is_chosen(open)).filter(|open| !open.maybe) {
             world.lock().history[open.call].outcome = Outcome::Refused;
         }
+    }
+}
+
+fn note_limit(world: &World, error: &Error) {
+    if let Some(ApiError::ProducerLimit { .. }) = refusal(error) {
+        world.fired("producer_refused");
     }
 }
 

@@ -170,7 +170,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         },
         "RegisterProducer" => log.register_producer(RegisterProducerRequest {}).await.map(drop),
         "ListTopics" => {
-            let topics = admin.list_topics(ListTopicsRequest {}).await?.into_inner().topics;
+            let topics = admin.list_topics(ListTopicsRequest::default()).await?.into_inner().topics;
             let foreign = topics.iter().find(|topic| Some(&*topic.name) != own);
             foreign.map(drop).ok_or_else(|| Status::permission_denied("no foreign topic"))
         }

@@ -176,6 +176,8 @@ const KAFKA_BY_ID: u32 = 651;
 const KAFKA_READERS: u32 = 660;
 #[cfg(madsim)]
 const MEMBERS: u32 = 670;
+#[cfg(madsim)]
+const CROWD: u32 = 652;
 pub const MIRROR: u32 = 700;
 const BACKUP: u32 = 850;
 const ADMIN: u32 = 900;
@@ -333,6 +335,12 @@ impl Clients {
         }
         #[cfg(madsim)]
         {
+            if plan.limits.groups > 0 {
+                writing.push(self.admin.spawn(lasting(anywhere(CROWD)).write(kafka::crowd::fill_groups)));
+            }
+            if plan.limits.exact_topics {
+                writing.push(self.admin.spawn(lasting(anywhere(CROWD + 1)).write(kafka::crowd::exceed_topics)));
+            }
             let [workers, patient, kafka] = &self.members;
             let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
             for (client, node) in (MEMBERS..).zip(workers) {

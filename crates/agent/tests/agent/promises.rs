@@ -120,7 +120,7 @@ async fn an_older_fencing_token_is_refused_and_none_at_all_where_one_is_required
     assert_eq!(none, ApiError::Fenced { given: None, current: 5 });
     let back = facts(admin.set_topic(fence(4, false)).await.unwrap_err());
     assert_eq!(back, ApiError::Fenced { given: Some(4), current: 5 });
-    let topic = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner().topics.remove(0);
+    let topic = admin.list_topics(ListTopicsRequest::default()).await.unwrap().into_inner().topics.remove(0);
     assert_eq!(topic.fencing, Some(Fencing { token: 5, required: true }));
     assert_eq!((topic.partitions[0].first_offset, topic.partitions[0].next_offset), (0, 3));
     agent.shutdown().await;
@@ -133,12 +133,12 @@ async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
     for _ in 0..30 {
         log.produce(records(&[&"x".repeat(1000)])).await.unwrap();
     }
-    let before = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
+    let before = admin.list_topics(ListTopicsRequest::default()).await.unwrap().into_inner();
     assert!(before.segments > 5, "{before:?}");
     let trim = |first_offset| TrimRequest { first_offset, ..TrimRequest::default() };
     assert_eq!(admin.trim(trim(25)).await.unwrap().into_inner().first_offset, 25);
     assert_eq!(admin.trim(trim(3)).await.unwrap().into_inner().first_offset, 25);
-    let after = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
+    let after = admin.list_topics(ListTopicsRequest::default()).await.unwrap().into_inner();
     assert!(after.segments < before.segments && after.bytes < before.bytes, "{after:?}");
     let gone = facts(log.consume(ConsumeRequest { offset: 24, ..Default::default() }).await.unwrap_err());
     assert_eq!(gone, ApiError::OffsetOutOfRange { asked: 24, first: 25, next: 30 });
@@ -161,7 +161,7 @@ async fn retention_by_size_keeps_about_that_much_and_never_less() {
     admin.set_topic(set(TopicChange { bytes_max: Some(16 << 10), ..Default::default() })).await.unwrap();
     let kept = clock::timeout(SOON, async {
         loop {
-            let now = admin.list_topics(ListTopicsRequest {}).await.unwrap().into_inner();
+            let now = admin.list_topics(ListTopicsRequest::default()).await.unwrap().into_inner();
             // The size also has the zeros at the end of each store.
             if now.topics[0].partitions[0].first_offset > 0 && now.bytes <= 22 << 10 {
                 return now;

@@ -7,7 +7,9 @@ use super::source::Source;
 use crate::host_port::HostPort;
 use crate::size::Size;
 use seedlog_agent::{ClientAddrs, Config};
+use seedlog_log::StateLimits;
 use seedlog_runtime::clock;
+use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -71,7 +73,8 @@ impl Settings {
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.memory_bytes = self.memory.value.0;
-        config.log.open_segments_max = config.log.open_segments_max.min(self.budget()?.open_segments());
+        config.state_limits = StateLimits::of(self.budget()?);
+        config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
@@ -82,6 +85,15 @@ impl Settings {
         let from = shown.map_or(Source::Default, |shown| shown.from.clone());
         let message = names().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
         Err(BadSetting::OutOfRange { message, from })
+    }
+
+    /// Only the default size of a segment grows with the checkpoints.
+    fn grown_segment_bytes_max(&self) -> Result<u64, BadSetting> {
+        if self.segment_bytes_max.from != Source::Default {
+            return Ok(self.segment_bytes_max.value.0);
+        }
+        let budget = self.budget()?;
+        Ok(budget.segment_bytes().min(budget.for_state() as u64 / 16).min(file_bytes_max().unwrap_or(u64::MAX)))
     }
 
     /// A start and a repair hold up to two segments in memory.

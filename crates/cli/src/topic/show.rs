@@ -38,7 +38,7 @@ pub fn keeps_all(cleanup_policy: &str) -> bool {
 pub async fn list(connection: Connection, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&connection).await?;
     let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
-    let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes } = listed;
+    let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes, .. } = listed;
     let row = |topic: &Topic| {
         [
             topic.name.clone(),

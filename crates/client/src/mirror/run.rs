@@ -100,8 +100,10 @@ impl Mirror {
         let (turns, is_due) =
             (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));
         if is_due || (turns == 0 && self.options.ends_at_end) {
+            let copied = self.copy_offsets(&pairs, &mut run.refused_groups, report).await;
+            // Many groups take long, and the records must get their turn in between.
             run.offsets_copied = Some(clock::now());
-            self.copy_offsets(&pairs, &mut run.refused_groups, report).await?;
+            copied?;
         }
         Ok(turns)
     }

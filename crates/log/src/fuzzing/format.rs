@@ -90,6 +90,7 @@ fn repaired(bytes: &[u8], salt: u64, position: u64) -> (Vec<u8>, Vec<u8>, Vec<u8
     };
     let mut store = padded_to(STORE_HEADER_BYTES as usize);
     store[..8].copy_from_slice(&StoreHeader { first_index: 0, salt, owner: Identity::default() }.encode()[..8]);
+    store[48..52].copy_from_slice(&crate::identity::RAFT_GROUP.to_le_bytes());
     let crc = crc32c(&store[..60]);
     store[60..].copy_from_slice(&crc.to_le_bytes());
 

@@ -56,7 +56,7 @@ pub fn payloads(payload: &[u8]) {
 pub fn checkpoint(input: &[u8]) {
     let mut input = Input::new(input);
     let length = input.u16().into();
-    let Ok(mut checkpoint) = Checkpoint::decode(input.take(length)) else { return };
+    let Ok(mut checkpoint) = Checkpoint::decode_unchecked(input.take(length)) else { return };
     round_trip(&checkpoint, &mut input);
     if largest_number(&checkpoint) > NUMBER_MAX - FOLDED_MAX {
         return;

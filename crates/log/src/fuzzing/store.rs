@@ -5,14 +5,14 @@ use super::reopen::{OWNER, SALT, check_opens, disk_of, tiny};
 use crate::atomic_file;
 use crate::config::Config;
 use crate::purge::START_MAGIC;
-use crate::segment::files::STATE_MAGIC;
+use crate::segment::files::{STATE_MAGIC, state_body};
 use crate::segment::format::{BatchHeader, FrameHeader, NUMBER_MAX, StoreHeader, padded};
 use crate::state::batch::{Append, Conditions};
 use crate::state::checkpoint::Checkpoint;
 use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::state::level::FeatureLevel;
-use crate::state::needed_level::needed_level;
+use crate::state::payload::Decoded;
 use crate::{Placement, TopicChange};
 use bytes::Bytes;
 use seedlog_records::{Batch, ProducerSequence};
@@ -38,7 +38,7 @@ pub fn store(input: &[u8]) -> bool {
     let mut script = Script::default();
     if flags & 1 != 0 {
         let length = input.u16().into();
-        let checkpoint = Checkpoint::decode(input.take(length)).ok();
+        let checkpoint = Checkpoint::decode_unchecked(input.take(length)).ok();
         script.fold = checkpoint.filter(|read| super::largest_number(read) < FAR).unwrap_or_default();
     }
     let first_index = script.fold.next_index();
@@ -93,7 +93,11 @@ struct SegmentFiles {
 impl Script {
     fn open_segment(&mut self, first_index: u64, with_state: bool) {
         let store = StoreHeader { first_index, salt: SALT, owner: OWNER }.encode().to_vec();
-        self.segments.push(SegmentFiles { first_index, store, state: with_state.then(|| self.fold.encode().to_vec()) });
+        self.segments.push(SegmentFiles {
+            first_index,
+            store,
+            state: with_state.then(|| state_body(&self.fold, None)),
+        });
     }
 
     fn put(&mut self, bytes: &[u8]) {
@@ -184,7 +188,10 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
         let length = input.u8().into();
         let payload = Bytes::copy_from_slice(input.take(length));
         // A node refuses entries of a later level before they reach its log.
-        if !needed_level(kind, &payload).is_ok_and(|needed| needed > FeatureLevel::SUPPORTED) {
+        if !Decoded::of(kind, &payload)
+            .map(|decoded| decoded.level())
+            .is_ok_and(|needed| needed > FeatureLevel::SUPPORTED)
+        {
             return payload;
         }
     }

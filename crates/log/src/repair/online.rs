@@ -126,6 +126,7 @@ impl SegmentRepairer {
 
     /// The content of the state file of the segment that starts at `first_index`, if the file is sound.
     fn state(&self, first_index: u64) -> Option<Checkpoint> {
+        self.reader.segments.wait_for_state(first_index);
         read_state(&*self.disk, &self.dir, first_index).ok().flatten()
     }
 }
@@ -238,6 +239,7 @@ impl Writer {
     fn repair_empty_segment(&mut self) -> Result<(), WriteError> {
         let Segment { first_index, salt, file, store_path, .. } = &*self.active;
         let (disk, first_index, salt) = (&*self.disk, *first_index, *salt);
+        self.segments.finish_state()?;
         self.check_store_is_in_place()?;
         if !read_store_header(disk, store_path, first_index).is_ok_and(|header| header.salt == salt) {
             let header = StoreHeader { first_index, salt, owner: self.config.owner };

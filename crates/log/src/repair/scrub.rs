@@ -1,7 +1,7 @@
 //! Reads a log that is in use from the first to the last entry, in small steps, and reports damage.
 
 use crate::repair::online::SegmentRepairer;
-use crate::segment::files::read_state;
+use crate::segment::files::check_state;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, Frame, FrameFault, STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::name::path;
 use crate::segments::SegmentInfo;
@@ -44,6 +44,8 @@ struct SegmentScrub {
     end: u64,
     /// The writer added no entries to the segment at that time.
     is_closed: bool,
+    /// The length of the `.state` file. It counts for the first step.
+    state_bytes: u64,
 }
 
 impl Scrub {
@@ -106,7 +108,8 @@ impl SegmentScrub {
         let StoreHeader { first_index, salt, .. } = StoreHeader::decode(&header)?;
         ((first_index, salt) == (segment.first_index, segment.salt)).then_some(())?;
         // A start reads only the newest states, so nobody else would notice that this one is damaged.
-        read_state(&**disk, dir, first_index).ok()??;
+        repairer.reader.segments.wait_for_state(first_index);
+        let state_bytes = check_state(&**disk, dir, first_index)?;
         Some(SegmentScrub {
             segment,
             file,
@@ -115,6 +118,7 @@ impl SegmentScrub {
             batch: 0,
             end,
             is_closed,
+            state_bytes,
         })
     }
 
@@ -152,7 +156,7 @@ impl SegmentScrub {
         if self.next_index == self.end && self.is_closed {
             self.check_seals()?;
         }
-        Ok(checked)
+        Ok(checked + std::mem::take(&mut self.state_bytes))
     }
 
     /// Each start of a node adds a seal after the last entry. A start takes a damaged seal before a sound one for damage.

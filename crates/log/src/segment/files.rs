@@ -3,6 +3,8 @@
 use crate::atomic_file;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
+use crate::offset_table::format::{self as offset_table, Directory};
+use crate::offset_table::row::{OffsetTable, Timestamps};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::index::{Index, Row};
 use crate::segment::name::path;
@@ -15,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-pub(crate) const STATE_MAGIC: [u8; 8] = *b"SLSTATE1";
+pub(crate) const STATE_MAGIC: [u8; 8] = *b"SLSTATE2";
 
 pub(crate) struct Segment {
     pub first_index: u64,
@@ -32,7 +34,13 @@ impl Segment {
     /// crash comes between the two, a start computes the missing state. A state without a store always means that a
     /// store was lost.
     pub fn create(disk: &dyn Disk, dir: &Path, before: &Checkpoint, config: &Config, rows: u32) -> io::Result<Segment> {
-        let first_index = before.next_index();
+        Segment::create_store(disk, dir, before.next_index(), config)?;
+        write_state(disk, dir, before)?;
+        Segment::open(disk, dir, before.next_index(), config.salt, rows)
+    }
+
+    /// The first step of [`Segment::create`].
+    pub fn create_store(disk: &dyn Disk, dir: &Path, first_index: u64, config: &Config) -> io::Result<()> {
         let header = StoreHeader { first_index, salt: config.salt, owner: config.owner };
         let store_path = path(dir, first_index, "store");
         let temporary = atomic_file::temporary_path(&store_path);
@@ -43,9 +51,7 @@ impl Segment {
         file.write_all_at(&header.encode(), 0)?;
         file.sync_data()?;
         disk.rename(&temporary, &store_path)?;
-        disk.sync_dir(dir)?;
-        write_state(disk, dir, before)?;
-        Segment::open(disk, dir, first_index, header.salt, rows)
+        disk.sync_dir(dir)
     }
 
     /// Opens the files of a segment, with an index of `rows` rows. No entry is readable before [`Segment::publish`].
@@ -98,7 +104,20 @@ impl Segment {
 
 /// Writes the `.state` file of the segment that starts after `state`, durably.
 pub(crate) fn write_state(disk: &dyn Disk, dir: &Path, state: &Checkpoint) -> io::Result<()> {
-    atomic_file::replace(disk, &path(dir, state.next_index(), "state"), STATE_MAGIC, &state.encode())
+    write_state_body(disk, dir, state.next_index(), &state_body(state, None))
+}
+
+pub(crate) fn write_state_body(disk: &dyn Disk, dir: &Path, first_index: u64, body: &[u8]) -> io::Result<()> {
+    atomic_file::replace(disk, &path(dir, first_index, "state"), STATE_MAGIC, body)
+}
+
+/// The body of a `.state` file: `| offset table | checkpoint |`.
+pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<Timestamps>>) -> Vec<u8> {
+    let checkpoint = state.encode();
+    let table = OffsetTable { topics: state.state.topics.clone(), preceding };
+    let mut body = offset_table::encode(&table, state.next_index(), &checkpoint);
+    body.extend_from_slice(&checkpoint);
+    body
 }
 
 /// Creates the empty file `.closed`, which says that a later segment exists. So a start notices if all files of the
@@ -122,12 +141,20 @@ pub(crate) fn unmark_closed(disk: &dyn Disk, dir: &Path, first_indexes: impl Ite
 pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Result<Option<Checkpoint>, OpenError> {
     let path = path(dir, first_index, "state");
     let Some(body) = atomic_file::read(disk, &path, STATE_MAGIC)? else { return Ok(None) };
-    OpenError::check_level(&path, Checkpoint::level(&body).unwrap_or_default())?;
-    match Checkpoint::decode(&body) {
+    let checkpoint =
+        Directory::decode(&body).and_then(|directory| body.get(directory.table_bytes()..)).unwrap_or_default();
+    OpenError::check_level(&path, Checkpoint::level(checkpoint).unwrap_or_default())?;
+    match Checkpoint::decode(checkpoint) {
         Ok(state) if state.next_index() == first_index => Ok(Some(state)),
         Ok(_) => Err(OpenError::DamagedFile { path, what: "it is the state of another segment" }),
         Err(_) => Err(OpenError::DamagedFile { path, what: "it does not decode" }),
     }
+}
+
+/// Checks a `.state` file without decoding its checkpoint. Returns its length, or `None` if it is missing or damaged.
+pub(crate) fn check_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Option<u64> {
+    let body = atomic_file::read(disk, &path(dir, first_index, "state"), STATE_MAGIC).ok()??;
+    (Directory::decode(&body)?.first_index == first_index).then_some(body.len() as u64)
 }
 
 /// As [`read_state`], for a file that was sound a moment ago.

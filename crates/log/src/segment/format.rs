@@ -11,9 +11,9 @@
 //! 16  salt         u64      8  batch number      u64        2  zeros             2
 //! 24  cluster id   u128    16  committed         u64        4  payload length    u32
 //! 40  node id      u64     24  first index       u64        8  term              u64
-//! 48  zeros        12      32  number of frames  u32       16  index             u64
-//! 60  CRC          u32     36  CRC               u32       24  first offset      u64
-//!                                                          32  append time (ms)  u64
+//! 48  Raft group   u32     32  number of frames  u32       16  index             u64
+//! 52  zeros        8       36  CRC               u32       24  first offset      u64
+//! 60  CRC          u32                                     32  append time (ms)  u64
 //!                                                          40  batch number      u64
 //!                                                          48  record count      u32
 //!                                                          52  CRC of payload    u32
@@ -28,7 +28,7 @@
 //! - A batch can have fewer frames than its header says, after a truncation or a cut torn tail. The header of the next
 //!   batch then stands where the next frame would start.
 
-use crate::identity::Identity;
+use crate::identity::{Identity, RAFT_GROUP};
 use crate::state::checked::CheckedBytes;
 pub use crate::state::checked::crc32c;
 use crate::state::entry::{Entry, EntryId, Kind};
@@ -82,6 +82,7 @@ impl StoreHeader {
         out[8..16].copy_from_slice(&self.first_index.to_le_bytes());
         out[16..24].copy_from_slice(&self.salt.to_le_bytes());
         out[24..48].copy_from_slice(&self.owner.encode());
+        out[48..52].copy_from_slice(&RAFT_GROUP.to_le_bytes());
         let crc = crc32c(&out[..60]);
         out[60..].copy_from_slice(&crc.to_le_bytes());
         out
@@ -89,7 +90,7 @@ impl StoreHeader {
 
     pub fn decode(bytes: &[u8]) -> Option<StoreHeader> {
         let bytes = bytes.get(..STORE_HEADER_BYTES as usize)?;
-        if bytes[..8] != STORE_MAGIC || crc32c(&bytes[..60]) != u32_at(bytes, 60) {
+        if bytes[..8] != STORE_MAGIC || crc32c(&bytes[..60]) != u32_at(bytes, 60) || u32_at(bytes, 48) != RAFT_GROUP {
             return None;
         }
         let (first_index, salt) = (u64_at(bytes, 8), u64_at(bytes, 16));

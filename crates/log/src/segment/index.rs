@@ -73,6 +73,13 @@ impl Index {
         Row { position, partition: fields.get_u32_le(), first_offset: fields.get_u64_le() }
     }
 
+    /// The partition of [`Index::get`]. A search reads this for each row that it skips.
+    pub fn partition(&self, row: u32) -> PartitionId {
+        let mut bytes = [0; 4];
+        self.map.read(row as usize * ROW_BYTES + 4, &mut bytes);
+        PartitionId::from_le_bytes(bytes)
+    }
+
     /// # Panics
     /// If `row` is not below [`Index::rows`].
     pub fn put(&self, row: u32, value: Row) {
@@ -91,7 +98,7 @@ impl Index {
 /// Reads all pages of the first `bytes` bytes. If one of them cannot be read, an access through a map would end the
 /// process with SIGBUS, and again after each restart.
 fn read_pages(file: &dyn File, bytes: u64) -> io::Result<()> {
-    let mut buffer = vec![0; READ_BYTES];
+    let mut buffer = vec![0; READ_BYTES.min(bytes as usize)];
     let mut position = 0;
     while position < bytes {
         match file.read_at(&mut buffer, position)? {

@@ -1,6 +1,7 @@
 //! Reads a whole store from its first byte, checks everything, and stops at the first bad byte.
 
 use crate::error::{Damage, OpenError};
+use crate::offset_table::row::Timestamps;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, STORE_HEADER_BYTES};
 use crate::segment::index::Row;
 use crate::segment::window::{Unreadable, Window};
@@ -15,6 +16,7 @@ use std::path::Path;
 pub(crate) struct Scan {
     /// One index row per sound entry.
     pub rows: Vec<Row>,
+    pub timestamps: Timestamps,
     /// The fold after the last sound entry.
     pub after: Checkpoint,
     /// Position after the last sound byte.
@@ -68,6 +70,7 @@ pub(crate) fn scan_file(
 fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
     let mut scan = Scan {
         rows: Vec::new(),
+        timestamps: Timestamps::from_index(before.next_index()),
         after: before.clone(),
         end: STORE_HEADER_BYTES,
         last_batch: None,
@@ -123,6 +126,7 @@ impl Scan {
         }
         self.after.apply_step(&entry, step);
         self.rows.push(Row::new(self.end, header.placement));
+        self.timestamps.note(header.placement.partition, &entry.payload);
         self.end += header.frame_length() as u64;
         Ok(())
     }

@@ -1,14 +1,18 @@
 //! A checkpoint: the value of the fold after an entry. A `.state` file contains one, and it is also the Raft snapshot.
 
 use crate::segment::format::NUMBER_MAX;
-use crate::state::codec;
 use crate::state::command::Command;
 use crate::state::entry::{BadPayload, Entry, EntryId, Kind};
 use crate::state::extents::Extents;
+use crate::state::groups::Groups;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::PartitionId;
+use crate::state::producers::Producers;
+use crate::state::sections::{self, Tag};
 use crate::state::state_machine::{Outcome, State, Step};
+use crate::state::topics::Topics;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 /// The value of the fold, and the membership, after the entry `last`. `last` is `None` before the first entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -47,7 +51,7 @@ impl Checkpoint {
         let lacking = topics.partitions().filter_map(|partition| {
             let in_place = start.state.topics.partition(partition.id).map(|before| before.next_offset);
             let spans = topics.extents_of(partition.id).into_iter().flat_map(Extents::spans);
-            let relocated = spans.filter(|(it, ..)| it.index < start.next_index()).map(|(_, offsets, _)| offsets.end);
+            let relocated = spans.filter(|(it, ..)| it.index() < start.next_index()).map(|(_, offsets, _)| offsets.end);
             Some((partition.id, relocated.chain(in_place.filter(|end| *end > topics.first_in_place(partition))).max()?))
         });
         lacking.collect()
@@ -68,13 +72,29 @@ impl Checkpoint {
     }
 
     /// ```text
-    /// | version u8 | feature level u32, little endian | in postcard's encoding: last, membership id, membership, state |
+    /// | version u8 | feature level u32, little endian | sections: head, ages, topics, producers, groups |
     /// ```
-    /// Each feature level has these fields, and perhaps more at the end. Any version can read the level, to say that it
-    /// is too old.
+    /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
     pub fn encode(&self) -> Bytes {
-        let fields = codec::encode(&(self.last, self.membership_id, &self.membership[..], &self.state));
-        [&[VERSION][..], &self.state.level.0.to_le_bytes(), &fields].concat().into()
+        let state = &self.state;
+        let head = Head {
+            last: self.last,
+            membership_id: self.membership_id,
+            membership: self.membership.to_vec(),
+            time_ms: state.time_ms,
+            appended_records: state.appended_records,
+            appended_end: state.appended_end,
+            deleted_end: state.deleted_end,
+            relocated_end: state.relocated_end,
+            relocated_bytes: state.relocated_bytes,
+        };
+        let mut out = [&[VERSION][..], &state.level.0.to_le_bytes()].concat();
+        sections::put(&mut out, Tag::Head, &head);
+        sections::put(&mut out, Tag::Ages, &state.ages);
+        sections::put(&mut out, Tag::Topics, &state.topics);
+        sections::put(&mut out, Tag::Producers, &state.producers);
+        sections::put(&mut out, Tag::Groups, &state.groups);
+        out.into()
     }
 
     /// The feature level of an encoded checkpoint. This version may be too old for the other fields.
@@ -83,14 +103,38 @@ impl Checkpoint {
     }
 
     /// # Errors
-    /// If the bytes are not a valid checkpoint.
+    /// If the bytes are not a valid checkpoint. A missing or unknown section is an error.
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
         let bad = || BadPayload { what: "checkpoint", length: bytes.len() };
         let level = Checkpoint::level(bytes).filter(|level| *level <= FeatureLevel::SUPPORTED).ok_or_else(bad)?;
-        let (last, membership_id, membership, state): (_, _, Vec<u8>, _) =
-            codec::decode(&bytes[5..]).ok_or_else(bad)?;
-        let checkpoint = Checkpoint { last, membership: membership.into(), membership_id, state };
-        (checkpoint.state.level == level && checkpoint.is_consistent()).then_some(checkpoint).ok_or_else(bad)
+        Checkpoint::of_sections(level, &bytes[PREFIX_BYTES..]).filter(Checkpoint::is_consistent).ok_or_else(bad)
+    }
+
+    fn of_sections(level: FeatureLevel, mut rest: &[u8]) -> Option<Checkpoint> {
+        let head: Head = sections::take(&mut rest, Tag::Head)?;
+        let state = State {
+            level,
+            time_ms: head.time_ms,
+            appended_records: head.appended_records,
+            appended_end: head.appended_end,
+            deleted_end: head.deleted_end,
+            relocated_end: head.relocated_end,
+            relocated_bytes: head.relocated_bytes,
+            ages: sections::take(&mut rest, Tag::Ages)?,
+            topics: sections::take::<Topics>(&mut rest, Tag::Topics)?.with_derived().into(),
+            producers: sections::take::<Producers>(&mut rest, Tag::Producers)?.with_derived().into(),
+            groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
+        };
+        let Head { last, membership, membership_id, .. } = head;
+        rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
+    }
+
+    /// As [`Checkpoint::decode`], whatever the checksums of the sections are.
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn decode_unchecked(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
+        let mut bytes = bytes.to_vec();
+        sections::correct_checksums(bytes.get_mut(PREFIX_BYTES..).unwrap_or_default());
+        Checkpoint::decode(&bytes)
     }
 
     /// After any other checkpoint, an entry could overflow a number or miss its partition.
@@ -101,7 +145,23 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 8;
+const VERSION: u8 = 9;
+/// The version and the feature level.
+const PREFIX_BYTES: usize = 5;
+
+/// The section with the small fields of [`Checkpoint`] and [`State`].
+#[derive(Serialize, Deserialize)]
+struct Head {
+    last: Option<EntryId>,
+    membership_id: Option<EntryId>,
+    membership: Vec<u8>,
+    time_ms: u64,
+    appended_records: u64,
+    appended_end: u64,
+    deleted_end: u64,
+    relocated_end: u64,
+    relocated_bytes: u64,
+}
 
 #[cfg(test)]
 mod tests {
@@ -142,7 +202,11 @@ mod tests {
         for (at, byte) in (0..bytes.len()).flat_map(|at| [0, 1, 2, 3, 127, 255].map(|byte| (at, byte))) {
             let mut changed = bytes.to_vec();
             changed[at] = byte;
-            assert!(Checkpoint::decode(&changed).map_or(true, |it| after_entries(it).is_consistent()), "{at} {byte}");
+            assert!(at < PREFIX_BYTES || changed == bytes || Checkpoint::decode(&changed).is_err(), "{at} {byte}");
+            assert!(
+                Checkpoint::decode_unchecked(&changed).map_or(true, |it| after_entries(it).is_consistent()),
+                "{at} {byte}"
+            );
         }
         let last = Some(EntryId { term: 1, index: u64::MAX });
         assert!(Checkpoint::decode(&Checkpoint { last, ..Checkpoint::default() }.encode()).is_err());
@@ -159,6 +223,8 @@ mod tests {
             let bytes = checkpoint.encode();
             assert_eq!(Checkpoint::decode(&bytes), Ok(checkpoint));
             assert!((0..bytes.len()).all(|end| Checkpoint::decode(&bytes[..end]).is_err()));
+            let unknown_section = [99, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+            assert!(Checkpoint::decode(&[&bytes[..], &unknown_section].concat()).is_err());
         }
     }
 }

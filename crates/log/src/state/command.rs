@@ -58,12 +58,18 @@ pub enum Command {
     /// Deletes the groups that have had neither a member nor a commit for this counted time.
     ExpireGroups {
         idle_ms: u64,
+        /// The same for a group without committed offsets.
+        without_offsets_ms: u64,
     },
     /// The frames of the records follow the command in the payload.
     Relocate(Relocation),
     /// As [`Command::Trim`], with the limits from which the leader computed each offset. A partition keeps its records if
     /// its limits have changed since.
     ApplyRetention(Vec<(PartitionId, u64, Retention)>),
+    /// Forgets the producers that were last active before the sum of the time counts reached `before_ms`.
+    ForgetProducers {
+        before_ms: u64,
+    },
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -71,7 +77,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 13 } else { 12 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 14 } else { 13 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -85,13 +91,19 @@ impl Command {
             Command::RaiseLevel { level, .. } => *level,
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
-            _ => FeatureLevel::FIRST,
+            Command::CreateTopic { .. }
+            | Command::SetTopic { .. }
+            | Command::DeleteTopic { .. }
+            | Command::Trim(_)
+            | Command::ContinueAt { .. }
+            | Command::RegisterProducer { .. }
+            | Command::CountTime { .. }
+            | Command::Group { .. }
+            | Command::ExpireGroups { .. }
+            | Command::Relocate(_)
+            | Command::ApplyRetention(_)
+            | Command::ForgetProducers { .. } => FeatureLevel::FIRST,
         }
-    }
-
-    /// Whether every producer or reader can cause this command. Such a command needs memory and disk space as records do.
-    pub fn comes_from_clients(&self) -> bool {
-        matches!(self, Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. })
     }
 
     pub fn encode(&self) -> Bytes {
@@ -102,7 +114,7 @@ impl Command {
     /// If the bytes are not a valid command.
     pub fn decode(payload: &[u8]) -> Result<Command, BadPayload> {
         let is_whole = |(command, rest): &(Command, &[u8])| match command {
-            Command::Relocate(relocation) => rest.len() == relocation.bytes as usize,
+            Command::Relocate(relocation) => rest.len() as u64 == relocation.bytes,
             _ => rest.is_empty(),
         };
         let command = codec::decode_start(payload).filter(is_whole).map(|(command, _)| command);
@@ -136,7 +148,8 @@ mod tests {
             (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
             (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),
             (Command::Group { name: "g".into(), change: GroupChange::Delete }, &[8, 1, b'g', 4]),
-            (Command::ExpireGroups { idle_ms: 9 }, &[9, 9]),
+            (Command::ExpireGroups { idle_ms: 9, without_offsets_ms: 3 }, &[9, 9, 3]),
+            (Command::ForgetProducers { before_ms: 7 }, &[12, 7]),
             (
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
                 &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4],

@@ -6,9 +6,6 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The most extents of all partitions. They take about 600 KB of a checkpoint.
-pub const EXTENTS_MAX: usize = 25_000;
-
 /// Consecutive records in one relocation entry. They end where the next extent begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extent {
@@ -18,8 +15,21 @@ pub(crate) struct Extent {
     pub bytes_before: u64,
     /// No record has a larger timestamp.
     pub timestamp_ms_max: u64,
-    /// The index of the entry.
-    pub index: u64,
+    pub place: Place,
+}
+
+/// Where the frames of an extent are. The enum leaves room in the data format for places outside the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Place {
+    Entry { index: u64 },
+}
+
+impl Extent {
+    /// The index of the relocation entry.
+    pub fn index(&self) -> u64 {
+        let Place::Entry { index } = self.place;
+        index
+    }
 }
 
 /// The extents of a partition. They cover it without a gap, from its trim point to `end_offset`.
@@ -81,9 +91,9 @@ impl Extents {
         if !is_live || from > self.end_offset.max(partition.first_offset) {
             return None;
         }
-        let bytes_after = bytes_before.saturating_add(bytes.into());
+        let bytes_after = bytes_before.saturating_add(bytes);
         let earlier = self.list.iter().copied().take_while(|extent| extent.first_offset < from);
-        let new = Extent { first_offset: from, bytes_before, timestamp_ms_max, index };
+        let new = Extent { first_offset: from, bytes_before, timestamp_ms_max, place: Place::Entry { index } };
         let rest = self.find(to).map(|(old, _)| Extent { first_offset: to, bytes_before: bytes_after, ..old });
         let later = self.list.iter().copied().skip_while(|extent| extent.first_offset <= to);
         let (end_offset, end_bytes) =
@@ -135,7 +145,7 @@ mod tests {
                     extents = changed;
                     model[from as usize..to as usize].fill(Some(index));
                 }
-                let found: Vec<_> = (first as u64..20).map(|at| extents.find(at).map(|(it, _)| it.index)).collect();
+                let found: Vec<_> = (first as u64..20).map(|at| extents.find(at).map(|(it, _)| it.index())).collect();
                 prop_assert_eq!(&found[..], &model[first..]);
             }
         }

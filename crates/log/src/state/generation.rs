@@ -20,6 +20,9 @@ pub struct Generation {
     pub members: Vec<GroupMember>,
     /// Whether the members have their assignments.
     pub is_assigned: bool,
+    /// The space that the group reserves for the members, their assignments and their first commits. 0 if the group
+    /// has no new members.
+    pub expected_bytes: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -1,33 +1,31 @@
 //! The consumer groups of the log: their generations and their committed offsets. The fold itself refuses the commit of
 //! a member that was replaced, so no leader has to remember anything for that.
 
+use crate::state::codec;
 use crate::state::generation::{Generation, GroupMember};
 use crate::state::partition::{PartitionId, TopicId};
 use crate::state::refusal::{BadGroup, Refusal};
 use crate::state::topics::Topics;
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub const GROUPS_MAX: usize = 2000;
-/// The most bytes that one group takes in a checkpoint, and that all groups take.
-pub const GROUP_BYTES_MAX: usize = 500_000;
-const BYTES_MAX: usize = 1_500_000;
-/// A new group must fit below this. The rest lets existing groups grow.
-const BYTES_FOR_NEW_GROUPS: usize = 1_000_000;
-/// A group without members keeps at most this much space for its next members.
-const BYTES_KEPT_MAX: usize = 4096;
 /// More than the numbers and lengths of a group, and of a committed offset, take in a checkpoint.
 const GROUP_BYTES: usize = 128;
-const OFFSET_BYTES: usize = 18;
+pub const OFFSET_BYTES: usize = 18;
 pub const METADATA_BYTES_MAX: usize = 4096;
+/// No leader admits a larger group. The bound keeps the sum of all groups from overflowing.
+const RESERVED_BYTES_MAX: usize = 1 << 30;
 /// A group remembers the times of so many rebalances.
 pub const REBALANCES_KEPT: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Groups {
-    by_name: BTreeMap<Arc<str>, Group>,
+    #[serde(with = "codec::map")]
+    by_name: OrdMap<Arc<str>, Arc<Group>>,
     /// The sum of [`Group::reserved_bytes`].
+    #[serde(skip)]
     reserved_bytes: usize,
 }
 
@@ -37,14 +35,17 @@ pub struct Group {
     pub offsets: BTreeMap<PartitionId, Committed>,
     /// The append times of the last generations that followed one with members, in milliseconds since 1970.
     pub rebalances_ms: Vec<u64>,
-    /// The largest size that the group has had. It keeps this space while it has members, so no other group can stop
-    /// its rebalances.
+    /// The largest size that the group has had or expected. It keeps this space while it has members, so no other
+    /// group can stop its rebalances or commits.
     pub reserved_bytes: usize,
     /// The topics and partitions with this id or a higher one are newer than the assignments. Before the first
     /// generation, they are newer than the group.
     pub topics_end: TopicId,
     /// The sum of the time counts at the last change.
     changed_ms: u64,
+    /// The sum of [`Committed::bytes`].
+    #[serde(skip)]
+    offset_bytes: usize,
 }
 
 /// The members of a group by its rebalance protocol. The enum leaves room in the data format for that of KIP-848.
@@ -118,15 +119,14 @@ pub(crate) struct Now {
 
 impl GroupChange {
     /// # Errors
-    /// If the change is too large for any group. A node does not propose such a change.
+    /// If the metadata of an offset is too long. A node does not propose such a change.
     pub fn check(&self) -> Result<(), BadGroup> {
         let GroupChange::CommitOffsets { offsets, .. } = self else { return Ok(()) };
         let longest = offsets.values().flatten().map(|committed| committed.metadata.len()).max();
         if let Some(bytes) = longest.filter(|bytes| *bytes > METADATA_BYTES_MAX) {
             return Err(BadGroup::Metadata { bytes, max: METADATA_BYTES_MAX });
         }
-        let (bytes, max) = (offsets.values().flatten().map(Committed::bytes).sum(), GROUP_BYTES_MAX);
-        if bytes > max { Err(BadGroup::TooLarge { bytes, max }) } else { Ok(()) }
+        Ok(())
     }
 }
 
@@ -138,35 +138,61 @@ impl Committed {
 
 impl Groups {
     pub fn get(&self, name: &str) -> Option<&Group> {
-        self.by_name.get(name)
+        self.by_name.get(name).map(|group| &**group)
     }
 
     /// Sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Group)> {
-        self.by_name.iter().map(|(name, group)| (&**name, group))
+        self.by_name.iter().map(|(name, group)| (&**name, &**group))
     }
 
-    /// Whether a group has had neither a member nor a commit for `idle_ms`, when the sum of the time counts is
-    /// `counted_ms`.
-    pub fn has_expired(&self, counted_ms: u64, idle_ms: u64) -> bool {
-        self.by_name.values().any(|group| group.has_expired(counted_ms, idle_ms))
+    pub fn len(&self) -> usize {
+        self.by_name.len()
     }
 
-    /// Checks that the group may have a generation of `generation_bytes` beside its offsets. Returns its size then.
-    ///
-    /// # Errors
-    /// The limit that the group would exceed.
-    pub fn check_size(&self, name: &str, generation_bytes: usize) -> Result<usize, BadGroup> {
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    /// The sum of [`Group::reserved_bytes`].
+    pub fn bytes(&self) -> usize {
+        self.reserved_bytes
+    }
+
+    /// The names of the groups that [`Command::ExpireGroups`](crate::Command::ExpireGroups) deletes when the sum of the
+    /// time counts is `counted_ms`.
+    pub fn expired(&self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) -> impl Iterator<Item = &str> {
+        let expired = self.iter().filter(move |(_, group)| {
+            let limit_ms = if group.offsets.is_empty() { without_offsets_ms } else { idle_ms };
+            group.generation().members.is_empty() && counted_ms.saturating_sub(group.changed_ms) >= limit_ms
+        });
+        expired.map(|(name, _)| name)
+    }
+
+    /// The size of a group that has `bytes` beside its present offsets.
+    pub(crate) fn size_with(&self, name: &str, bytes: usize) -> usize {
+        bytes.saturating_add(GROUP_BYTES + name.len() + self.get(name).map_or(0, |group| group.offset_bytes))
+    }
+
+    /// The bytes that the group needs for `change`, beside its present offsets. `None` if the change cannot make the
+    /// group larger.
+    pub(crate) fn needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
         let group = self.get(name);
-        let offsets: usize = group.iter().flat_map(|group| group.offsets.values()).map(Committed::bytes).sum();
-        let bytes = GROUP_BYTES + name.len() + offsets + generation_bytes;
-        let (reserved, max) = group.map_or((0, BYTES_FOR_NEW_GROUPS), |group| (group.reserved_bytes, BYTES_MAX));
-        let all = self.reserved_bytes.saturating_add(bytes.saturating_sub(reserved));
-        match group {
-            None if self.by_name.len() >= GROUPS_MAX => Err(BadGroup::TooManyGroups { max: GROUPS_MAX }),
-            _ if bytes > GROUP_BYTES_MAX => Err(BadGroup::TooLarge { bytes, max: GROUP_BYTES_MAX }),
-            _ if all > max => Err(BadGroup::AllTooLarge { bytes: all, max }),
-            _ => Ok(bytes),
+        let current = group.map(|group| group.generation().clone()).unwrap_or_default();
+        match change {
+            GroupChange::BeginGeneration(next) if next.members.is_empty() => None,
+            GroupChange::BeginGeneration(next) => Some(next.bytes().max(next.expected_bytes)),
+            GroupChange::Assign { assignments, .. } => {
+                Some(current.bytes() + assignments.iter().map(Vec::len).sum::<usize>())
+            }
+            GroupChange::ReplaceMember { old_id, member, .. } => {
+                Some(replaced(&current, old_id, member.clone()).ok()?.bytes())
+            }
+            GroupChange::CommitOffsets { by, offsets } => {
+                let growth = growth_by(group, offsets);
+                (growth > 0 && check_committer(&current, by).is_ok()).then(|| current.bytes() + growth)
+            }
+            GroupChange::Delete | GroupChange::RemoveMembers { .. } => None,
         }
     }
 
@@ -187,7 +213,7 @@ impl Groups {
                 replaced(&current, &old_id, member)?
             }
             GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
-                let group = self.by_name.get_mut(name).ok_or(BadGroup::Unknown)?;
+                let group = self.by_name.get_mut(name).map(Arc::make_mut).ok_or(BadGroup::Unknown)?;
                 let Members::Classic(stored) = &mut group.members;
                 let members = &mut Arc::make_mut(stored).members;
                 members.iter_mut().for_each(|member| member.is_gone |= ids.contains(&member.id));
@@ -208,12 +234,11 @@ impl Groups {
             }
             GroupChange::Delete => {
                 check_committer(&current, &Committer::NonMember)?;
-                let deleted = self.by_name.remove(name).ok_or(BadGroup::Unknown)?;
-                self.reserved_bytes = self.reserved_bytes.saturating_sub(deleted.reserved_bytes);
-                return Ok(());
+                return self.remove(name).ok_or(BadGroup::Unknown.into());
             }
         };
-        let group = self.reserve(name, next.bytes(), now)?;
+        let expected_bytes = if next.number == current.number { 0 } else { next.expected_bytes };
+        let group = self.reserve(name, next.bytes().max(expected_bytes), now);
         if next.number != current.number && !current.members.is_empty() && !next.members.is_empty() {
             group.rebalances_ms.push(now.time_ms);
             group.rebalances_ms.drain(..group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT));
@@ -244,47 +269,63 @@ impl Groups {
         let group = self.get(name);
         let old = |partition: &PartitionId| group?.offsets.get(partition);
         offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));
-        let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
-        let growth = added.saturating_sub(offsets.keys().filter_map(old).map(Committed::bytes).sum());
+        let growth = growth_by(group, &offsets);
         if growth > 0 {
             let (bytes, topics_end) =
                 group.map_or((0, topics.next_id()), |it| (it.generation().bytes(), it.topics_end));
-            self.reserve(name, bytes + growth, now)?.topics_end = topics_end;
+            self.reserve(name, bytes + growth, now).topics_end = topics_end;
         }
-        let Some(group) = self.by_name.get_mut(name) else { return Ok(()) };
+        let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return Ok(()) };
         group.changed_ms = now.counted_ms;
         for (partition, committed) in offsets {
-            match committed {
-                Some(committed) => group.offsets.insert(partition, Committed { is_copied, ..committed }),
-                None => group.offsets.remove(&partition),
-            };
+            group.set_offset(partition, committed.map(|committed| Committed { is_copied, ..committed }));
         }
         self.reserved_bytes = self.reserved_bytes.saturating_sub(group.release(name));
         Ok(())
     }
 
     /// Creates the group if it is new, and gives it space for `bytes` beside its present offsets.
-    fn reserve(&mut self, name: &str, bytes: usize, now: Now) -> Result<&mut Group, BadGroup> {
-        let bytes = self.check_size(name, bytes)?;
-        let group = self.by_name.entry(name.into()).or_default();
+    fn reserve(&mut self, name: &str, bytes: usize, now: Now) -> &mut Group {
+        let bytes = self.size_with(name, bytes).min(RESERVED_BYTES_MAX);
+        let group = Arc::make_mut(self.by_name.entry(name.into()).or_default());
         self.reserved_bytes += bytes.saturating_sub(group.reserved_bytes);
-        (group.reserved_bytes, group.changed_ms) = (bytes.max(group.reserved_bytes), now.counted_ms);
-        Ok(group)
+        group.reserved_bytes = bytes.max(group.reserved_bytes);
+        group.changed_ms = now.counted_ms;
+        group
     }
 
-    /// See [`Groups::has_expired`].
-    pub(crate) fn expire(&mut self, counted_ms: u64, idle_ms: u64) {
-        for (_, group) in self.by_name.extract_if(.., |_, group| group.has_expired(counted_ms, idle_ms)) {
-            self.reserved_bytes = self.reserved_bytes.saturating_sub(group.reserved_bytes);
+    /// `None` if there is no such group.
+    fn remove(&mut self, name: &str) -> Option<()> {
+        self.reserved_bytes -= self.by_name.remove(name)?.reserved_bytes;
+        Some(())
+    }
+
+    /// Deletes the groups that [`Groups::expired`] names.
+    pub(crate) fn expire(&mut self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) {
+        for name in self.clone().expired(counted_ms, idle_ms, without_offsets_ms) {
+            self.remove(name);
         }
     }
 
-    /// Forgets the offsets of deleted partitions.
-    pub(crate) fn keep_partitions(&mut self, exists: impl Fn(PartitionId) -> bool) {
-        for (name, group) in &mut self.by_name {
-            group.offsets.retain(|partition, _| exists(*partition));
-            self.reserved_bytes = self.reserved_bytes.saturating_sub(group.release(name));
+    /// Removes the offsets of the `deleted` partitions, which are sorted.
+    pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId]) {
+        let (Some(first), Some(last)) = (deleted.first(), deleted.last()) else { return };
+        for (name, old) in self.clone().iter() {
+            for (partition, _) in old.offsets.range(first..=last).filter(|(id, _)| deleted.binary_search(id).is_ok()) {
+                let group = Arc::make_mut(&mut self.by_name[name]);
+                group.set_offset(*partition, None);
+                self.reserved_bytes -= group.release(name);
+            }
         }
+    }
+
+    /// Computes the fields that a checkpoint does not store. `None` if the fold cannot have computed these groups.
+    pub(crate) fn with_derived(mut self) -> Option<Groups> {
+        for (_, group) in self.by_name.iter_mut() {
+            Arc::make_mut(group).offset_bytes = group.offsets.values().map(Committed::bytes).sum();
+            self.reserved_bytes += Some(group.reserved_bytes).filter(|bytes| *bytes <= RESERVED_BYTES_MAX)?;
+        }
+        Some(self)
     }
 }
 
@@ -294,21 +335,33 @@ impl Group {
         generation
     }
 
-    /// A group without members gives up most of the space that it does not need. Returns these bytes.
+    /// A group without members gives up the space that it does not need. Returns these bytes.
     fn release(&mut self, name: &str) -> usize {
         if !self.generation().members.is_empty() {
             return 0;
         }
-        let offsets: usize = self.offsets.values().map(Committed::bytes).sum();
-        let kept = GROUP_BYTES + name.len() + offsets + self.generation().bytes() + BYTES_KEPT_MAX;
+        let kept = GROUP_BYTES + name.len() + self.offset_bytes + self.generation().bytes();
         let freed = self.reserved_bytes.saturating_sub(kept);
         self.reserved_bytes -= freed;
         freed
     }
 
-    fn has_expired(&self, counted_ms: u64, idle_ms: u64) -> bool {
-        self.generation().members.is_empty() && counted_ms.saturating_sub(self.changed_ms) >= idle_ms
+    /// `None` removes the offset.
+    fn set_offset(&mut self, partition: PartitionId, committed: Option<Committed>) {
+        self.offset_bytes += committed.as_ref().map_or(0, Committed::bytes);
+        let old = match committed {
+            Some(committed) => self.offsets.insert(partition, committed),
+            None => self.offsets.remove(&partition),
+        };
+        self.offset_bytes -= old.as_ref().map_or(0, Committed::bytes);
     }
+}
+
+/// The bytes that a commit of `offsets` adds to a group.
+fn growth_by(group: Option<&Group>, offsets: &BTreeMap<PartitionId, Option<Committed>>) -> usize {
+    let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
+    let replaced = offsets.keys().filter_map(|partition| group?.offsets.get(partition));
+    added.saturating_sub(replaced.map(Committed::bytes).sum())
 }
 
 fn check_committer(current: &Generation, committer: &Committer) -> Result<(), BadGroup> {

@@ -1,6 +1,6 @@
 //! The feature level of a cluster says which formats its nodes may write.
 //!
-//! Each command, each flag of a batch and each field of a checkpoint belongs to a level. The cluster's level is part of
+//! Each command, each flag of a batch and each section of a checkpoint belongs to a level. The cluster's level is part of
 //! the log's state: [`Command::RaiseLevel`](crate::Command::RaiseLevel) raises it, and nothing lowers it. Below a
 //! level, no node writes or sends anything that belongs to it, because members of an older version could not read it.
 //!
@@ -8,7 +8,7 @@
 //!
 //! - a command: [`Command::level`](crate::Command::level)
 //! - a flag of a batch: [`Conditions::level`](crate::Conditions::level)
-//! - a field of the checkpoint: write it only if the state has the new level
+//! - a section of the checkpoint: give it a new tag, and write it only if the state has the new level
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Why the fold refuses an entry. A refused entry changes nothing.
+//! Why the leader or the fold refuses an entry. A refused entry changes nothing.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +33,10 @@ pub enum Refusal {
     Group(#[from] BadGroup),
     #[error("the batch has {bytes} bytes, the topic's max.message.bytes is {max}")]
     BatchTooLarge { bytes: usize, max: usize },
+    #[error(
+        "the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}"
+    )]
+    ProducerLimit { bytes: usize, max: usize },
 }
 
 /// Why a consumer group cannot be changed.
@@ -54,13 +58,15 @@ pub enum BadGroup {
     HasMembers { members: usize },
     #[error("the metadata of an offset has {bytes} bytes, the limit is {max}")]
     Metadata { bytes: usize, max: usize },
-    #[error("the cluster has {max} groups, which is the limit")]
+    #[error("the cluster has {max} groups, which is the limit for the leader's `memory`")]
     TooManyGroups { max: usize },
     #[error("the group has {max} members, which is the limit")]
     TooManyMembers { max: usize },
-    #[error("the members and offsets of the group would take {bytes} bytes, the limit is {max}")]
+    #[error(
+        "the members and offsets of the group would take {bytes} bytes, the limit for the leader's `memory` is {max}"
+    )]
     TooLarge { bytes: usize, max: usize },
-    #[error("all groups together would take {bytes} bytes, the limit is {max}")]
+    #[error("all groups together would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
     AllTooLarge { bytes: usize, max: usize },
 }
 
@@ -69,10 +75,12 @@ pub enum BadGroup {
 pub enum BadTopic {
     #[error("no topic can have this name")]
     Name,
-    #[error("the cluster has {max} topics, which is the limit")]
+    #[error("the cluster has {max} topics, which is the limit for the leader's `memory`")]
     TooManyTopics { max: usize },
-    #[error("the cluster would have {wanted} partitions, the limit is {max}")]
+    #[error("the cluster would have {wanted} partitions, the limit for the leader's `memory` is {max}")]
     TooManyPartitions { wanted: u64, max: usize },
+    #[error("the topic would have {wanted} partitions, the limit for one topic is {max}")]
+    TooWide { wanted: u32, max: u32 },
     #[error("the cluster has used all its {} partition ids", u32::MAX)]
     NoIds,
     #[error("the topic cannot have {wanted} partitions: it needs at least {min}, and partitions cannot be removed")]

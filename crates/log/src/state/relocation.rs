@@ -25,9 +25,9 @@ pub struct Relocation {
     /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the first frame was appended.
     pub bytes_before: u64,
     /// The length of the frames.
-    pub bytes: u32,
+    pub bytes: u64,
     /// The largest timestamp of the records, in milliseconds since 1970.
     pub timestamp_ms_max: u64,
     /// The first offset and the position of some frames, in order, beginning with the first frame.
-    pub rows: Vec<(u64, u32)>,
+    pub rows: Vec<(u64, u64)>,
 }

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Copies of a state share the topics, the producers and the groups until one copy changes them.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// A copy of a state is cheap: the maps are persistent, so a change copies only the few nodes on its path.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
     /// Append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
@@ -157,7 +157,7 @@ impl State {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
                 self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
                 if let Some(producer) = producer {
-                    Arc::make_mut(&mut self.producers).note(producer, placement, entry.id.index);
+                    Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
                 }
                 self.appended_records += u64::from(placement.count);
                 self.appended_end = entry.id.index.saturating_add(1);
@@ -182,9 +182,9 @@ impl State {
             Command::SetTopic { topic, change } => Outcome::Topic(self.topics_mut().set(topic, change)?.into()),
             Command::DeleteTopic { topic } => {
                 let deleted = self.topics_mut().delete(topic)?;
-                let exists = |id| self.topics.partition(id).is_some();
-                Arc::make_mut(&mut self.producers).keep_partitions(exists, self.topics.next_id());
-                Arc::make_mut(&mut self.groups).keep_partitions(exists);
+                let ids: Vec<PartitionId> = deleted.partitions.iter().map(|partition| partition.id).collect();
+                Arc::make_mut(&mut self.producers).remove_partitions(&ids, self.topics.next_id());
+                Arc::make_mut(&mut self.groups).remove_partitions(&ids);
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Topic(deleted.into())
             }
@@ -203,7 +203,11 @@ impl State {
                 Outcome::Nothing
             }
             Command::RegisterProducer { id } => {
-                Arc::make_mut(&mut self.producers).register(id, entry.index)?;
+                Arc::make_mut(&mut self.producers).register(id, self.ages.counted_ms())?;
+                Outcome::Nothing
+            }
+            Command::ForgetProducers { before_ms } => {
+                Arc::make_mut(&mut self.producers).forget(before_ms);
                 Outcome::Nothing
             }
             Command::CountTime { term, .. } if term != entry.term => Outcome::Nothing,
@@ -221,8 +225,8 @@ impl State {
                 Arc::make_mut(&mut self.groups).change(&name, change, &self.topics, now)?;
                 Outcome::Nothing
             }
-            Command::ExpireGroups { idle_ms } => {
-                Arc::make_mut(&mut self.groups).expire(self.ages.counted_ms(), idle_ms);
+            Command::ExpireGroups { idle_ms, without_offsets_ms } => {
+                Arc::make_mut(&mut self.groups).expire(self.ages.counted_ms(), idle_ms, without_offsets_ms);
                 Outcome::Nothing
             }
             Command::Relocate(relocation) => {
@@ -230,12 +234,19 @@ impl State {
                     return Ok(Outcome::Nothing);
                 }
                 self.relocated_end = entry.index.saturating_add(1);
-                self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes.into());
+                self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes);
                 Outcome::Relocated { partition: relocation.partition, offsets: relocation.from..relocation.to }
             }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })
+    }
+
+    /// The typical size of a `.state` file with this state, in bytes. The counted sizes are upper bounds.
+    pub fn estimated_bytes(&self) -> u64 {
+        let topics =
+            64 * (self.topics.created_topics() + self.topics.created_partitions()) + 24 * self.topics.extents();
+        (topics + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
     }
 
     fn topics_mut(&mut self) -> &mut Topics {

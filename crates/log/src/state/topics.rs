@@ -1,20 +1,19 @@
 //! The topics and partitions of the log.
 
-use crate::state::extents::{EXTENTS_MAX, Extents, Location};
+use crate::state::codec;
+use crate::state::extents::{Extent, Extents, Location};
 use crate::state::partition::NUMBER_MAX;
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 use crate::state::refusal::{BadTopic, Refusal};
 use crate::state::relocation::Relocation;
 use crate::state::settings::{Settings, TopicChange};
+use imbl::OrdMap;
 use seedlog_records::{DEFAULT_TOPIC, check_topic_name};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most topics beside `default`. With this limit and the next, the topics take at most 2.3 MB of a checkpoint.
-pub const TOPICS_MAX: usize = 1000;
-/// The most partitions of all topics beside `default`.
-pub const PARTITIONS_MAX: usize = 10_000;
+/// The most partitions of one topic. The description of a topic must fit into a message.
+pub const TOPIC_PARTITIONS_MAX: u32 = 10_000;
 
 /// Whether this is the name of one of Kafka's internal topics. seedlog has none of them, and a tool that found an empty
 /// topic in their place would report that there are no groups.
@@ -24,14 +23,21 @@ pub fn is_reserved(name: &str) -> bool {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topics {
-    by_name: BTreeMap<Arc<str>, TopicId>,
-    by_id: BTreeMap<TopicId, Topic>,
-    /// Sorted by id.
-    partitions: Vec<PartitionState>,
+    #[serde(with = "codec::map")]
+    by_id: OrdMap<TopicId, Topic>,
+    #[serde(with = "codec::map")]
+    partitions: OrdMap<PartitionId, PartitionState>,
     next_id: PartitionId,
-    kept_records: u64,
     /// For the partitions that have relocated records.
-    extents: BTreeMap<PartitionId, Arc<Extents>>,
+    #[serde(with = "codec::map")]
+    extents: OrdMap<PartitionId, Arc<Extents>>,
+    // The following fields are derived from the others.
+    #[serde(skip)]
+    by_name: OrdMap<Arc<str>, TopicId>,
+    #[serde(skip)]
+    kept_records: u64,
+    #[serde(skip)]
+    extent_count: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -56,12 +62,13 @@ impl Default for Topics {
     fn default() -> Topics {
         let topic = Topic { name: DEFAULT_TOPIC.into(), partitions: [DEFAULT_PARTITION].into(), ..Topic::default() };
         Topics {
-            by_name: [(topic.name.clone(), DEFAULT_PARTITION)].into(),
-            by_id: [(DEFAULT_PARTITION, topic)].into(),
-            partitions: vec![PartitionState::default()],
+            by_name: OrdMap::unit(topic.name.clone(), DEFAULT_PARTITION),
+            by_id: OrdMap::unit(DEFAULT_PARTITION, topic),
+            partitions: OrdMap::unit(DEFAULT_PARTITION, PartitionState::default()),
             next_id: DEFAULT_PARTITION + 1,
             kept_records: 0,
-            extents: BTreeMap::new(),
+            extents: OrdMap::new(),
+            extent_count: 0,
         }
     }
 }
@@ -92,7 +99,7 @@ impl Topics {
     }
 
     pub fn partition(&self, id: PartitionId) -> Option<&PartitionState> {
-        Some(&self.partitions[self.position(id)?])
+        self.partitions.get(&id)
     }
 
     /// A partition and the settings of its topic.
@@ -103,7 +110,17 @@ impl Topics {
 
     /// The partitions of all topics, sorted by id.
     pub fn partitions(&self) -> impl ExactSizeIterator<Item = &PartitionState> + Clone {
-        self.partitions.iter()
+        self.partitions.iter().map(|(_, partition)| partition)
+    }
+
+    /// The number of topics beside `default`.
+    pub fn created_topics(&self) -> usize {
+        self.by_id.len() - 1
+    }
+
+    /// The number of partitions beside that of `default`.
+    pub fn created_partitions(&self) -> usize {
+        self.partitions.len() - 1
     }
 
     /// The records of all partitions from their trim points on.
@@ -122,7 +139,7 @@ impl Topics {
 
     /// The number of extents of all partitions.
     pub fn extents(&self) -> usize {
-        self.extents.values().map(|extents| extents.list.len()).sum()
+        self.extent_count
     }
 
     pub(crate) fn extents_of(&self, id: PartitionId) -> Option<&Extents> {
@@ -131,7 +148,7 @@ impl Topics {
 
     /// The index of the oldest entry with relocated records that are still live.
     pub(crate) fn oldest_extent(&self) -> Option<u64> {
-        self.extents.values().flat_map(|extents| &extents.list).map(|extent| extent.index).min()
+        self.extents.values().flat_map(|extents| &extents.list).map(Extent::index).min()
     }
 
     /// The first live record of the partition that is still in the entry that appended it.
@@ -141,18 +158,19 @@ impl Topics {
 
     /// Returns whether the records are in the entry `index` now.
     pub(crate) fn relocate(&mut self, relocation: &Relocation, index: u64) -> bool {
-        let (id, none) = (relocation.partition, Extents::default());
-        let (Some(at), old) = (self.position(id), self.extents_of(id).unwrap_or(&none)) else { return false };
-        let fits = |new: &Extents| self.extents() - old.list.len() + new.list.len() <= EXTENTS_MAX;
-        let Some(new) = old.with(&self.partitions[at], relocation, index).filter(fits) else { return false };
-        self.extents.insert(id, new.into());
-        let relocated_bytes = &mut self.partitions[at].relocated_bytes;
-        *relocated_bytes = relocated_bytes.saturating_add(relocation.bytes.into());
+        let id = relocation.partition;
+        let old = self.extents.get(&id).cloned().unwrap_or_default();
+        let Some(partition) = self.partitions.get_mut(&id) else { return false };
+        let Some(new) = old.with(partition, relocation, index) else { return false };
+        partition.relocated_bytes = partition.relocated_bytes.saturating_add(relocation.bytes);
+        self.set_extents(id, new);
         true
     }
 
-    fn position(&self, id: PartitionId) -> Option<usize> {
-        self.partitions.binary_search_by_key(&id, |partition| partition.id).ok()
+    fn set_extents(&mut self, id: PartitionId, new: Extents) {
+        self.extent_count += new.list.len();
+        let old = if new.list.is_empty() { self.extents.remove(&id) } else { self.extents.insert(id, new.into()) };
+        self.extent_count -= old.map_or(0, |old| old.list.len());
     }
 
     pub(crate) fn create(&mut self, name: &str, change: TopicChange) -> Result<TopicInfo, Refusal> {
@@ -162,9 +180,6 @@ impl Topics {
         }
         if self.find(name).is_some() {
             return Err(Refusal::TopicExists);
-        }
-        if self.by_id.len() > TOPICS_MAX {
-            return Err(BadTopic::TooManyTopics { max: TOPICS_MAX }.into());
         }
         self.store(self.next_id, Topic { name: name.into(), ..Topic::default() }, change)
     }
@@ -184,15 +199,15 @@ impl Topics {
         if wanted < min {
             return Err(BadTopic::TooFewPartitions { wanted, min }.into());
         }
-        let all = (self.partitions.len() - 1) as u64 + u64::from(wanted - existing);
-        if all > PARTITIONS_MAX as u64 {
-            return Err(BadTopic::TooManyPartitions { wanted: all, max: PARTITIONS_MAX }.into());
+        if wanted > TOPIC_PARTITIONS_MAX {
+            return Err(BadTopic::TooWide { wanted, max: TOPIC_PARTITIONS_MAX }.into());
         }
         let new = self.next_id..self.next_id.checked_add(wanted - existing).ok_or(BadTopic::NoIds)?;
         topic.settings = topic.settings.changed(change)?;
         topic.partitions = topic.partitions.iter().copied().chain(new.clone()).collect();
         self.next_id = new.end;
-        self.partitions.extend(new.map(|new| PartitionState { id: new, topic: id, ..PartitionState::default() }));
+        self.partitions
+            .extend(new.map(|new| (new, PartitionState { id: new, topic: id, ..PartitionState::default() })));
         self.by_name.insert(topic.name.clone(), id);
         self.by_id.insert(id, topic);
         Ok(self.info(id).expect("the topic was just stored"))
@@ -206,16 +221,17 @@ impl Topics {
         let deleted = self.info(id).ok_or(Refusal::UnknownTopic)?;
         self.by_name.remove(&*deleted.name);
         self.by_id.remove(&id);
-        self.partitions.retain(|partition| partition.topic != id);
-        deleted.partitions.iter().for_each(|partition| drop(self.extents.remove(&partition.id)));
-        self.kept_records -= deleted.partitions.iter().map(PartitionState::kept_records).sum::<u64>();
+        for partition in &deleted.partitions {
+            self.partitions.remove(&partition.id);
+            self.set_extents(partition.id, Extents::default());
+            self.kept_records -= partition.kept_records();
+        }
         Ok(deleted)
     }
 
     /// `bytes` is the length of the batch's frame.
     pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64, timestamp_ms_max: u64) {
-        let at = self.position(placement.partition).expect("the fold has just found the partition");
-        let partition = &mut self.partitions[at];
+        let partition = self.partitions.get_mut(&placement.partition).expect("the fold has just found the partition");
         partition.next_offset = placement.next_offset();
         partition.appended_bytes += bytes;
         partition.kept_bytes += bytes;
@@ -226,12 +242,12 @@ impl Topics {
 
     /// Returns the new trim point. `None` if the partition was deleted.
     pub(crate) fn trim(&mut self, id: PartitionId, first_offset: u64) -> Option<u64> {
-        let at = self.position(id)?;
-        self.kept_records -= self.partitions[at].trim(first_offset);
-        let first_offset = self.partitions[at].first_offset;
-        match self.extents.get_mut(&id) {
-            Some(extents) if first_offset < extents.end_offset => Arc::make_mut(extents).trim(first_offset),
-            _ => drop(self.extents.remove(&id)),
+        let partition = self.partitions.get_mut(&id)?;
+        self.kept_records -= partition.trim(first_offset);
+        let first_offset = partition.first_offset;
+        if let Some(mut extents) = self.extents_of(id).cloned() {
+            extents.trim(first_offset);
+            self.set_extents(id, extents);
         }
         Some(first_offset)
     }
@@ -257,11 +273,22 @@ impl Topics {
         if offset > NUMBER_MAX / 2 {
             return Err(BadTopic::Offset { offset, max: NUMBER_MAX / 2 }.into());
         }
-        if let Some(at) = self.position(id).filter(|_| offset > next) {
+        if offset > next {
             self.trim(id, next);
-            (self.partitions[at].first_offset, self.partitions[at].next_offset) = (offset, offset);
+            let partition = &mut self.partitions[&id];
+            partition.first_offset = offset;
+            partition.next_offset = offset;
         }
         Ok(())
+    }
+
+    /// Computes the fields that a checkpoint does not store.
+    pub(crate) fn with_derived(mut self) -> Topics {
+        self.by_name = self.by_id.iter().map(|(id, topic)| (topic.name.clone(), *id)).collect();
+        let kept = self.partitions().map(|it| it.next_offset.saturating_sub(it.first_offset));
+        self.kept_records = kept.fold(0, u64::saturating_add);
+        self.extent_count = self.extents.values().map(|extents| extents.list.len()).sum();
+        self
     }
 
     /// Whether the fold can have computed these decoded topics.
@@ -279,11 +306,10 @@ impl Topics {
         };
         self.find(DEFAULT_TOPIC) == Some(DEFAULT_PARTITION)
             && self.by_name.len() == self.by_id.len()
-            && self.partitions.is_sorted_by(|a, b| a.id < b.id)
+            && self.partitions.iter().all(|(id, partition)| *id == partition.id)
             && self.partitions().all(is_possible)
             && self.by_id.iter().all(is_whole)
             && self.extents.iter().all(|(id, it)| self.partition(*id).is_some_and(|own| it.is_consistent(own)))
             && self.iter().map(|topic| topic.partitions.len()).sum::<usize>() == self.partitions.len()
-            && self.partitions().map(PartitionState::kept_records).fold(0, u64::saturating_add) == self.kept_records
     }
 }

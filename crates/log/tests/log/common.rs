@@ -19,6 +19,8 @@ pub fn tiny() -> Config {
         prewrite_bytes: 200,
         start_check_bytes_max: u64::MAX,
         memory_bytes: u64::MAX,
+        grown_segment_bytes_max: 0,
+        deferred_checkpoint_bytes_min: u64::MAX,
         open_segments_max: 1,
         create: true,
         salt: 7,

@@ -74,6 +74,8 @@ fn config() -> impl Strategy<Value = Config> {
             prewrite_bytes,
             start_check_bytes_max,
             memory_bytes: u64::MAX,
+            grown_segment_bytes_max: if segment_bytes_max % 3 == 0 { 4000 } else { 0 },
+            deferred_checkpoint_bytes_min: u64::MAX,
             open_segments_max: 2,
             create: true,
             salt: 3,

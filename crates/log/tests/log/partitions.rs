@@ -5,10 +5,10 @@ use bytes::Bytes;
 use seedlog_log::{
     Append, Checkpoint, Command, Config, Kind, Need, Opened, PartitionState, ProducerSequence, TopicChange,
 };
-use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 
 const THIN: u32 = 1;
+const EXTENTS_MAX: usize = 25_000;
 const LAST: u64 = 60;
 
 /// Each segment has ten entries, and a start checks only the last two.
@@ -57,16 +57,6 @@ fn a_row_with_a_wrong_partition_or_offset_neither_hides_a_record_nor_gives_anoth
 }
 
 #[test]
-fn a_read_that_continues_in_the_next_segment_reads_no_state_file() {
-    let (disk, _) = two_topics();
-    let log = reopen(&disk, &config()).unwrap();
-    log.reader.values(0, 0, 1, 1, usize::MAX).unwrap();
-    disk.inject(Fault { kind: FaultKind::ReadError, path_suffix: Some(".state".into()), skip: 0, times: 1 });
-    assert_eq!(log.reader.values(0, 0, 56, 56, usize::MAX).unwrap().len(), 56);
-    assert_eq!(disk.fired().get(FaultKind::ReadError.name()), None);
-}
-
-#[test]
 fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
     let (_, log) = two_topics();
     for (index, offset) in [(0, 0), (2, 0), (3, 1), (20, 2), (35, 2), (36, 3), (LAST + 1, 4)] {
@@ -104,7 +94,7 @@ fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known(
         write(&mut log, Kind::Command, command.encode());
         let topics = &log.writer.state().topics;
         let start = log.reader.checkpoint_for_trim(topics, LAST).unwrap().map(|start| start.next_index());
-        let needs = log.reader.space(topics, LAST, &mut Default::default()).unwrap().needs;
+        let needs = log.reader.space(topics, LAST, EXTENTS_MAX, &mut Default::default()).unwrap().needs;
         (start, needs.into_iter().map(|need| (need.partition, need.offsets)).collect::<Vec<_>>())
     };
     assert_eq!(after(Command::Trim(vec![(0, 5)])), (None, vec![(0, 5..7), (THIN, 0..2)]));
@@ -121,7 +111,7 @@ fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
             log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
             continue;
         }
-        let need = log.reader.space(&topics, index, &mut Default::default()).unwrap().needs.remove(0);
+        let need = log.reader.space(&topics, index, EXTENTS_MAX, &mut Default::default()).unwrap().needs.remove(0);
         let (relocation, body) = log.reader.relocation(&topics, need, None, bytes_max).unwrap();
         write(log, Kind::Command, relocation.payload(&body));
     }
@@ -248,7 +238,7 @@ fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the
     };
     let needs = |log: &Opened| {
         let (topics, last) = (&log.writer.state().topics, log.reader.next_index() - 1);
-        log.reader.space(topics, last, &mut Default::default()).unwrap().needs
+        log.reader.space(topics, last, EXTENTS_MAX, &mut Default::default()).unwrap().needs
     };
     let relocate = |log: &mut Opened, needs: Vec<Need>, bytes_max| {
         let read = |need| log.reader.relocation(&log.writer.state().topics, need, None, bytes_max).unwrap();

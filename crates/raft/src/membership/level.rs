@@ -2,6 +2,7 @@
 //! a member that is down counts with the level that it last reported.
 
 use super::change::ChangeLock;
+use crate::admission::Admission;
 use crate::error::{ChangeError, ProduceError, ReadError};
 use crate::membership::Membership;
 use crate::node::Node;
@@ -12,7 +13,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
-use seedlog_log::{Command, FeatureLevel, Kind, Outcome, needed_level};
+use seedlog_log::{Command, Decoded, FeatureLevel, Outcome};
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -148,28 +149,28 @@ impl Membership {
 impl Node {
     /// Refuses an entry that a member of the cluster may not be able to read. Each entry passes here before this node
     /// proposes or forwards it.
-    pub(crate) fn check_level(&self, command: bool, payload: &[u8]) -> Result<(), ProduceError> {
+    pub(crate) fn check_level(&self, needed: FeatureLevel) -> Result<(), ProduceError> {
         let level = self.progress().now().level;
-        let needed = needed_level(if command { Kind::Command } else { Kind::Records }, payload);
-        match needed.map_err(|unreadable| unreadable.to_string()) {
-            Ok(needed) if needed > level => Err(ProduceError::Unreadable {
-                reason: format!("this needs feature level {needed}, and the cluster has level {level}"),
-            }),
-            Ok(_) => Ok(()),
-            Err(reason) => Err(ProduceError::Unreadable { reason }),
+        if needed <= level {
+            return Ok(());
         }
+        let reason = format!("this needs feature level {needed}, and the cluster has level {level}");
+        Err(ProduceError::Unreadable { reason })
     }
 
+    /// Returns what each of a leader's entries needs.
+    ///
     /// # Errors
     /// If this node cannot read one of the entries.
-    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<(), String> {
-        for entry in entries {
-            let Payload::Normal(proposal) = &entry.payload else { continue };
-            let needed =
-                needed_level(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
-            self.membership().supports_level(needed)?;
-        }
-        Ok(())
+    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<Vec<Admission>, String> {
+        let check = |entry: &RaftEntry| {
+            let Payload::Normal(proposal) = &entry.payload else { return Ok(Admission::of(&Decoded::Other)) };
+            let decoded =
+                Decoded::of(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
+            let admission = Admission::of(&decoded);
+            self.membership().supports_level(admission.level).map(|()| admission)
+        };
+        entries.iter().map(check).collect()
     }
 }
 

@@ -182,6 +182,6 @@ impl Node {
     /// How many bytes of records still fit on this node's disk.
     pub(crate) async fn free_record_bytes(&self) -> u64 {
         let disk_space = self.disk_space().clone();
-        blocking(move || disk_space.measure()).await.saturating_sub(self.config().reserve_bytes)
+        blocking(move || disk_space.measure()).await.saturating_sub(self.disk_space().reserve_bytes())
     }
 }

@@ -3,9 +3,11 @@
 
 use super::append_window::AppendWindow;
 use super::history;
+use crate::admission::Admission;
 use crate::node::Node;
 use crate::produce::ENTRY_OVERHEAD_BYTES;
 use crate::storage::disk_space::{Full, Reservation};
+use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
 use crate::types::{Payload, RaftEntry, TypeConfig, entry_id};
 use crate::wire;
@@ -92,13 +94,13 @@ fn accept(
                         Status::from(malformed)
                     });
                     let request = request.and_then(|request| match node.check_entries(&request.entries) {
-                        Ok(()) => history::check(&node, &request).map(|()| request),
+                        Ok(admissions) => history::check(&node, &request).map(|()| (request, admissions)),
                         Err(reason) => {
                             tracing::error!(leader = node.name_of(leader), "refused entries of the leader: {reason}");
                             Err(Status::failed_precondition(reason))
                         }
                     });
-                    request.inspect(|request| {
+                    request.inspect(|(request, _)| {
                         if history::is_of_an_earlier_term(&node, request) {
                             return;
                         }
@@ -111,8 +113,8 @@ fn accept(
                 }
                 Err(status) => Err(status),
             };
-            let mut request = match request {
-                Ok(request) => request,
+            let (mut request, admissions) = match request {
+                Ok(checked) => checked,
                 Err(status) => {
                     ended.set(status);
                     return None;
@@ -124,7 +126,9 @@ fn accept(
             }
             // The log store must never meet a full disk, because a failed write stops the node.
             let bytes = request.entries.iter().map(bytes_of).sum();
-            let reserved = match reserve_space(&node, lacking(&node, &request.entries), use_reserve).await {
+            let lacking = lacking(&node, &request.entries);
+            let admissions = &admissions[admissions.len() - lacking.len()..];
+            let reserved = match reserve_space(&node, lacking, admissions, use_reserve).await {
                 Ok(reserved) => reserved,
                 Err(full) => {
                     let Full { wanted_bytes, free_bytes, reserve_bytes } = full;
@@ -163,25 +167,22 @@ fn lacking<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
 }
 
 /// Reserves disk space. A heartbeat needs none. Entries without records may use the reserve.
-async fn reserve_space(node: &Node, entries: &[RaftEntry], use_reserve: bool) -> Result<Option<Reservation>, Full> {
+async fn reserve_space(
+    node: &Node,
+    entries: &[RaftEntry],
+    admissions: &[Admission],
+    use_reserve: bool,
+) -> Result<Option<Reservation>, Full> {
     if entries.is_empty() {
         return Ok(None);
     }
     let all = (entries.iter().map(bytes_of).sum::<usize>() + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
-    let use_reserve = use_reserve || entries.iter().filter(|entry| needs_space(entry)).all(relocates);
-    let reserved = match entries.iter().any(needs_space) {
+    let use_reserve = use_reserve || admissions.iter().all(|entry| entry.purpose != Some(Purpose::Records));
+    let reserved = match admissions.iter().any(|entry| !entry.may_use_reserve()) {
         true => node.disk_space().reserve_replicated(all, use_reserve).await,
         false => node.disk_space().reserve_small(all).await,
     };
     reserved.map(Some)
-}
-
-fn needs_space(entry: &RaftEntry) -> bool {
-    matches!(&entry.payload, Payload::Normal(proposal) if !crate::types::may_use_reserve(proposal.command, &proposal.payload))
-}
-
-fn relocates(entry: &RaftEntry) -> bool {
-    matches!(&entry.payload, Payload::Normal(proposal) if crate::types::is_relocation(proposal.command, &proposal.payload))
 }
 
 fn bytes_of(entry: &RaftEntry) -> usize {

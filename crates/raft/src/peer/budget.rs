@@ -1,7 +1,8 @@
 //! The size of what a node sends to another node. Every message that carries entries keeps to this one budget.
 
-use seedlog_log::Entry;
+use seedlog_log::{Checkpoint, Entry, Pieces};
 use seedlog_runtime::rpc::node_message_bytes_max;
+use seedlog_runtime::{blocking, buggify};
 
 /// The most that a message needs beside its entries: route, ballot, log ids, and the tags and lengths of these fields.
 const ENVELOPE_BYTES: usize = 256;
@@ -17,6 +18,12 @@ pub fn payload_bytes_max() -> usize {
 /// How many bytes of entries one message carries, if it carries more than one.
 pub fn entries_bytes_max() -> usize {
     node_message_bytes_max() / 4
+}
+
+/// Encodes a checkpoint in pieces of 1 MiB.
+pub async fn pieces(checkpoint: Checkpoint) -> Pieces {
+    let piece_bytes = if buggify!("small_pieces") { 128 } else { node_message_bytes_max() / 8 };
+    blocking(move || Pieces::of(&checkpoint, piece_bytes)).await
 }
 
 /// Keeps the first entry, and those after it that fit into `bytes_max` bytes of a message together with it.

@@ -5,11 +5,12 @@ use super::budget;
 use crate::storage::log_store::LogStore;
 use crate::wire;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{CheckedBytes, Checkpoint, Entry, EntryId, EntrySource};
-use seedlog_runtime::blocking;
+use seedlog_log::{Checkpoint, Entry, EntryId, EntrySource, Pieces};
+use seedlog_runtime::{blocking, spawn};
 use std::future::Future;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::sync::Mutex;
 use tonic::Status;
 
 /// A log from which entries are served: that of a running node, or that of a node during its start-up repair.
@@ -64,6 +65,26 @@ pub struct EntryQuery {
     pub before: Option<EntryId>,
     pub then: Option<EntryId>,
     pub committed: bool,
+    /// If the entries are trimmed: the position of the wanted piece of the checkpoint after them.
+    pub checkpoint_position: u64,
+}
+
+/// The start of the log in its encoded form, from the first piece that a peer asks for until the last one.
+#[derive(Clone, Default)]
+pub struct SentStart(Arc<Mutex<Option<(u64, Pieces)>>>);
+
+impl SentStart {
+    async fn piece(self, start: Checkpoint, position: usize) -> v1::EntriesResponse {
+        let mut kept = self.0.lock().await;
+        let first_index = start.next_index();
+        let pieces = match kept.take() {
+            Some((index, pieces)) if index == first_index => pieces,
+            _ => budget::pieces(start).await,
+        };
+        let piece = pieces.at(position);
+        *kept = (!pieces.is_last(position)).then_some((first_index, pieces));
+        v1::EntriesResponse { checkpoint_crc: Some(piece.crc()), checkpoint: piece.into_bytes(), ..Default::default() }
+    }
 }
 
 /// What this log has at the same indexes.
@@ -99,6 +120,7 @@ impl EntryQuery {
             before: request.before.map(id),
             then: request.then.map(id),
             committed: request.committed,
+            checkpoint_position: request.checkpoint_position,
         })
     }
 
@@ -111,6 +133,7 @@ impl EntryQuery {
             before: self.before.map(id),
             then: self.then.map(id),
             committed: self.committed,
+            checkpoint_position: self.checkpoint_position,
         }
     }
 
@@ -154,7 +177,7 @@ fn not_committed(local: LocalView) -> NoEntries {
 }
 
 /// Answers the query.
-pub async fn answer(source: &impl Source, query: &EntryQuery) -> v1::EntriesResponse {
+pub async fn answer(source: &impl Source, query: &EntryQuery, sent_start: &SentStart) -> v1::EntriesResponse {
     match read_entries(source, query).await {
         Ok(entries) => v1::EntriesResponse {
             entries: entries.into_iter().map(wire::entry_from_log).collect(),
@@ -164,9 +187,9 @@ pub async fn answer(source: &impl Source, query: &EntryQuery) -> v1::EntriesResp
             v1::EntriesResponse { superseded: Some(index), ..v1::EntriesResponse::default() }
         }
         Err(NoEntries::Trimmed(start)) => {
-            let start = CheckedBytes::from(start.encode());
-            let checkpoint_crc = Some(start.crc());
-            v1::EntriesResponse { checkpoint: start.into_bytes(), checkpoint_crc, ..v1::EntriesResponse::default() }
+            // If the caller gives up during the encoding, its next call finds the result.
+            let piece = spawn(sent_start.clone().piece(*start, query.checkpoint_position as usize)).await;
+            piece.unwrap_or_else(|ended| v1::EntriesResponse { refused: ended.to_string(), ..Default::default() })
         }
         Err(NoEntries::Refused(refused)) => v1::EntriesResponse { refused, ..v1::EntriesResponse::default() },
     }
@@ -231,7 +254,7 @@ mod tests {
     }
 
     fn query(before: Option<EntryId>, then: Option<EntryId>, committed: bool) -> EntryQuery {
-        EntryQuery { entries: 5..8, before, then, committed }
+        EntryQuery { entries: 5..8, before, then, committed, checkpoint_position: 0 }
     }
 
     fn is_refused(result: &Result<(), NoEntries>) -> bool {
@@ -292,7 +315,7 @@ mod tests {
 
     #[test]
     fn a_log_that_lost_its_first_entries_gets_the_committed_ones() {
-        let query = EntryQuery { entries: 0..3, before: None, then: None, committed: false };
+        let query = EntryQuery { entries: 0..3, before: None, then: None, committed: false, checkpoint_position: 0 };
         assert_eq!(query.check(LocalView { committed: Some(2), ..LocalView::default() }), Ok(()));
         assert!(is_refused(&query.check(LocalView { committed: Some(1), ..LocalView::default() })));
         assert!(is_refused(&query.check(LocalView::default())));

@@ -5,6 +5,7 @@ use super::ack_timeout::InFlight;
 use super::budget::payload_bytes_max;
 use super::peers::Peers;
 use super::session::{Session, cancellable};
+use crate::admission::Draft;
 use crate::backlog::Place;
 use crate::error::{LeaderHint, ProduceError};
 use crate::stop::StopReason;
@@ -63,13 +64,18 @@ impl Forwarder {
         &self,
         leader: &LeaderHint,
         trace: Option<v1::Trace>,
-        command: bool,
-        payload: CheckedBytes,
+        draft: &Draft,
         reserved: Reserved,
         place: Option<Place>,
     ) -> oneshot::Receiver<Applied> {
         let (answer, answered) = oneshot::channel();
-        let mut call = Call { trace, command, payload, answer: (answer, place), reserved };
+        let mut call = Call {
+            trace,
+            command: draft.is_command(),
+            payload: draft.payload.clone(),
+            answer: (answer, place),
+            reserved,
+        };
         let mut session = self.session.lock().expect("no holder panics");
         if let Some(open) = &*session
             && open.leader_id == leader.node_id
@@ -255,6 +261,8 @@ pub(super) fn answer_of(id: u64, applied: Applied) -> v1::ForwardResponse {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
             Answer::Applied(v1::Applied { term, outcome })
         }
+        // For the follower, a refusal by the leader is the same as one by the fold.
+        Err(ProduceError::Refused(refusal)) => return answer_of(id, Ok((0, Outcome::Refused(refusal)))),
         Err(error) => Answer::Failure(failure(&error)),
     };
     v1::ForwardResponse { id, result: Some(result) }

@@ -2,6 +2,7 @@
 
 use super::ack_timeout::InFlight;
 use super::append_requests::AppendRequests;
+use super::budget;
 use super::connection::{Client, Connection};
 use super::contact::LeaderHints;
 use super::peers::Peers;
@@ -21,7 +22,7 @@ use openraft::raft::{
 };
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{CheckedBytes, Checkpoint};
+use seedlog_log::Checkpoint;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
 use std::future::Future;
@@ -33,6 +34,9 @@ use tonic::{Code, Status};
 /// How long new entries gather into one append request while the follower has not answered the last one. Fewer requests
 /// wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even more.
 const GATHER_MAX: Duration = Duration::from_millis(2);
+
+/// The follower decodes and stores a snapshot before it answers the last piece.
+const INSTALL_PER_MIB: Duration = Duration::from_secs(1);
 
 type Failure = RPCError<TypeConfig>;
 
@@ -108,6 +112,37 @@ impl Link {
                 as_encoded(answer.into_inner()).map_err(|status| self.unreachable(&status))
             }
         }
+    }
+
+    /// Sends the pieces one after the other, and returns the answer to the last one. Each piece may take `longest`.
+    async fn send_snapshot(
+        &mut self,
+        vote: &Vote,
+        checkpoint: Checkpoint,
+        longest: Duration,
+    ) -> Result<v1::InstallSnapshotResponse, Failure> {
+        let mut client = self.client()?;
+        // openraft tries a node that is down again and again, and a large checkpoint takes long to encode.
+        self.call(RPCTypes::InstallSnapshot, longest, client.ping(v1::PingRequest { route: self.route() })).await?;
+
+        let pieces = budget::pieces(checkpoint).await;
+        let mut answer = v1::InstallSnapshotResponse::default();
+        let mut left = pieces.iter();
+        let mut sent_bytes = 0;
+        while let Some(piece) = left.next() {
+            sent_bytes += piece.len();
+            let request = v1::InstallSnapshotRequest {
+                route: self.route(),
+                leader: Some(wire::ballot(vote)),
+                checkpoint_crc: Some(piece.crc()),
+                checkpoint: piece.into_bytes(),
+                acknowledged: self.peers.acknowledged.to(vote, self.target).map(wire::log_id),
+            };
+            let installing = if left.len() == 0 { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
+            answer =
+                self.call(RPCTypes::InstallSnapshot, longest + installing, client.install_snapshot(request)).await?;
+        }
+        Ok(answer)
     }
 
     fn check_may_stand(&self) -> Result<(), Failure> {
@@ -259,19 +294,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let mut client = self.client()?;
-        let checkpoint = CheckedBytes::from(snapshot.snapshot.encode());
-        let request = v1::InstallSnapshotRequest {
-            route: self.route(),
-            leader: Some(wire::ballot(&vote)),
-            checkpoint_crc: Some(checkpoint.crc()),
-            checkpoint: checkpoint.into_bytes(),
-            acknowledged: self.peers.acknowledged.to(&vote, self.target).map(wire::log_id),
-        };
-        let call = self.call(RPCTypes::InstallSnapshot, option.hard_ttl(), client.install_snapshot(request));
         let answer = select! {
             closed = cancel => return Err(closed.into()),
-            answer = call => answer?,
+            answer = self.send_snapshot(&vote, snapshot.snapshot, option.hard_ttl()) => answer?,
         };
         let vote = wire::from_ballot(answer.ballot).map_err(|malformed| self.malformed(malformed))?;
         Ok(SnapshotResponse::new(vote))

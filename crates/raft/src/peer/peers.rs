@@ -13,6 +13,7 @@ use crate::wire;
 use seedlog_api::raft_v1 as v1;
 use seedlog_groups as groups;
 use seedlog_log::Identity;
+use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,8 +25,8 @@ use tonic::{Code, Status};
 /// A node takes 1,024 calls on a connection.
 const GROUP_CALLS_PER_CONNECTION: usize = 512;
 
-/// The bytes of the large requests of groups that this node has open at the leader. The leader's limits for clients do
-/// not apply to other nodes.
+/// The bytes of the large requests of groups that this node has open at the leader, for each GiB. The leader's limits
+/// for clients do not apply to other nodes.
 const GROUP_CALL_BYTES_MAX: usize = 4 << 20;
 /// The leader limits the number of smaller ones.
 const LARGE_GROUP_CALL_BYTES: usize = 2 << 10;
@@ -60,7 +61,7 @@ impl Peers {
             patience,
             connections: Arc::default(),
             group_connections: Arc::default(),
-            group_call_bytes: Arc::new(Semaphore::new(GROUP_CALL_BYTES_MAX)),
+            group_call_bytes: Arc::new(Semaphore::new(Budget::current().per_gib(GROUP_CALL_BYTES_MAX))),
             unanswered: Unanswered::default(),
             acknowledged: Acknowledged::default(),
             clocks: PeerClocks::default(),
@@ -119,9 +120,8 @@ impl Peers {
         let bytes = Some(request.bytes()).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
         let _counted =
             self.group_call_bytes.try_acquire_many(bytes.min(GROUP_CALL_BYTES_MAX) as u32).map_err(|_| {
-                Status::unavailable(format!(
-                    "the open requests of groups take the limit of {GROUP_CALL_BYTES_MAX} bytes"
-                ))
+                let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
+                Status::unavailable(format!("the open requests of groups take the limit of {max} bytes"))
             })?;
         let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };

@@ -1,16 +1,16 @@
 //! The leader's side of `forward.rs`: proposes the calls of a follower in order, and answers each when it is applied.
 
 use super::forward::answer_of;
+use crate::admission::Draft;
 use crate::error::ProduceError;
 use crate::journal::from_wire;
 use crate::node::Node;
 use crate::produce::Pending;
-use crate::types::purpose;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::CheckedBytes;
+use seedlog_log::{self as log, CheckedBytes};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
 use seedlog_trace::{Call, Kind};
@@ -110,9 +110,10 @@ async fn propose(
         // again.
         return Err(ProduceError::NotLeader { leader: None });
     };
+    let draft = Draft::decode(if command { log::Kind::Command } else { log::Kind::Records }, payload)?;
     // The empty trim passes, which a node that has lost entries needs before it can vote.
-    if node.group.refuses_forwarded.load(Ordering::Relaxed) && purpose(command, &payload).is_some() {
+    if node.group.refuses_forwarded.load(Ordering::Relaxed) && draft.admission().purpose.is_some() {
         return Err(ProduceError::NotLeader { leader: None });
     }
-    node.propose_here(call, command, payload).await
+    node.propose_here(call, &draft).await
 }

@@ -1,6 +1,6 @@
 //! Answers the calls of other nodes.
 
-use super::entries::{self, EntryQuery};
+use super::entries::{self, EntryQuery, SentStart};
 use super::{append, serve_forward};
 use crate::node::Node;
 use crate::repair::context::Repairing;
@@ -14,10 +14,10 @@ use openraft::raft::TransferLeaderRequest;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::raft_server::{Raft, RaftServer};
-use seedlog_log::{Checkpoint, EntrySource, Identity};
+use seedlog_log::{Checkpoint, EntrySource, Identity, RAFT_GROUP, ReceivedPieces};
 use seedlog_runtime::rpc::{MESSAGE_BYTES_MAX, Services, node_wire as as_encoded};
-use seedlog_runtime::{clock, select};
-use std::sync::Arc;
+use seedlog_runtime::{blocking, clock, select};
+use std::sync::{Arc, Mutex};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -28,16 +28,17 @@ pub const PEER_SERVICE: &str = "raft.v1.RaftService";
 pub fn add_peer_service(services: Services, node: Node) -> Services {
     let me = Identity { cluster_id: node.config().cluster_id, node_id: node.config().node_id };
     let counters = node.monitor().repair_counters().clone();
-    add(services, Service { me, backend: Backend::Node(node), counters })
+    add(services, me, Backend::Node(node), counters)
 }
 
 /// Adds the part of `raft.v1.RaftService` that a node offers during its start-up repair: it serves entries.
 pub fn add_entries_service(services: Services, repairing: &Repairing) -> Services {
     let Repairing { me, source, counters, .. } = repairing.clone();
-    add(services, Service { me, backend: Backend::EntrySource(source), counters })
+    add(services, me, Backend::EntrySource(source), counters)
 }
 
-fn add(services: Services, service: Service) -> Services {
+fn add(services: Services, me: Identity, backend: Backend, counters: RepairCounters) -> Services {
+    let service = Service { me, backend, counters, snapshot: Arc::default(), sent_start: SentStart::default() };
     let server = RaftServer::new(service);
     services.add(server.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX))
 }
@@ -47,6 +48,9 @@ struct Service {
     me: Identity,
     backend: Backend,
     counters: RepairCounters,
+    /// The snapshot that a leader is sending.
+    snapshot: Arc<Mutex<ReceivedPieces>>,
+    sent_start: SentStart,
 }
 
 #[derive(Clone)]
@@ -74,7 +78,7 @@ impl Service {
             let me = self.me;
             return Err(Status::failed_precondition(format!("this is {me}, and the call is for {meant}")));
         }
-        if group != 0 {
+        if group != RAFT_GROUP {
             return Err(Status::unimplemented(format!("there is no Raft group {group} here")));
         }
         Ok(())
@@ -170,10 +174,15 @@ impl Raft for Service {
         let node = self.node(request.route.as_ref())?;
         let leader = wire::from_ballot(request.leader)?;
         node.may_append(&leader, request.acknowledged)?;
-        let checkpoint = wire::intact(request.checkpoint, request.checkpoint_crc)?;
+        let piece = wire::intact(request.checkpoint, request.checkpoint_crc)?;
+        let added = self.snapshot.lock().expect("no holder panics").add(&piece);
+        let Some(checkpoint) = added.map_err(|bad| Status::aborted(bad.to_string()))? else {
+            return answer(v1::InstallSnapshotResponse::default());
+        };
+
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
         node.membership().supports_level(level).map_err(Status::failed_precondition)?;
-        let checkpoint = Checkpoint::decode(&checkpoint);
+        let checkpoint = blocking(move || Checkpoint::decode(&checkpoint)).await;
         let snapshot = checkpoint.and_then(types::snapshot_of);
         let snapshot =
             snapshot.map_err(|bad| Status::invalid_argument(format!("the snapshot does not decode: {bad}")))?;
@@ -269,8 +278,8 @@ impl Raft for Service {
         self.check(request.route.as_ref())?;
         let query = EntryQuery::of(&request)?;
         let served = match &self.backend {
-            Backend::Node(node) => entries::answer(node.log_store(), &query).await,
-            Backend::EntrySource(source) => entries::answer(source, &query).await,
+            Backend::Node(node) => entries::answer(node.log_store(), &query, &self.sent_start).await,
+            Backend::EntrySource(source) => entries::answer(source, &query, &self.sent_start).await,
         };
         self.counters.lock().served_entries += served.entries.len() as u64;
         answer(served)

@@ -4,7 +4,6 @@ use super::context::{Repairing, StartContext};
 use super::fetch::Round;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{EntryQuery, Peers, take_entries};
-use crate::wire;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::{Checkpoint, DamageReport, Entry, EntrySource, Identity, RepairPlan};
 use seedlog_runtime::{blocking, clock};
@@ -69,7 +68,8 @@ impl Collect<'_> {
                     return;
                 }
                 let committed = self.report.committed >= Some(gap.to - 1);
-                let query = EntryQuery { entries: from..gap.to, before, then: gap.then, committed };
+                let query =
+                    EntryQuery { entries: from..gap.to, before, then: gap.then, committed, checkpoint_position: 0 };
                 match self.ask_peers(&query, repair).await {
                     Answer::Entries(entries) => {
                         repair.fetched += entries.len();
@@ -102,7 +102,7 @@ impl Collect<'_> {
             let addresses = peer_addresses(&self.context.addresses, &self.report.membership, self.me.node_id);
             let mut round = Round::new(self.peers, &addresses, query, &mut repair.turn);
             while let Some(response) = round.answer().await {
-                match self.check_answer(response, query).await {
+                match self.check_answer(&round, response, query).await {
                     Ok(answer) => return answer,
                     Err(why) => round.refuse(&why),
                 }
@@ -115,7 +115,12 @@ impl Collect<'_> {
 
     /// # Errors
     /// Why the answer does not help.
-    async fn check_answer(&self, response: v1::EntriesResponse, query: &EntryQuery) -> Result<Answer, String> {
+    async fn check_answer(
+        &self,
+        round: &Round<'_>,
+        response: v1::EntriesResponse,
+        query: &EntryQuery,
+    ) -> Result<Answer, String> {
         if let Some(index) = response.superseded {
             if self.report.committed >= Some(index) {
                 return Err(format!("the peer's entry {index} differs from this node's, which is committed"));
@@ -123,8 +128,7 @@ impl Collect<'_> {
             return Ok(Answer::Superseded(index));
         }
         if !response.checkpoint.is_empty() {
-            let start = wire::intact(response.checkpoint, response.checkpoint_crc).map_err(|bad| bad.to_string())?;
-            let start = Checkpoint::decode(&start).map_err(|bad| bad.to_string())?;
+            let start = round.checkpoint(response).await?;
             return self.check_new_start(start, query).await;
         }
         take_entries(response, query).map(Answer::Entries)

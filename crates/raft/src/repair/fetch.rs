@@ -1,7 +1,10 @@
 //! Asks one peer after another for missing entries. Both kinds of repair use it.
 
 use crate::peer::{EntryQuery, Peers, status_reason};
+use crate::wire;
 use seedlog_api::raft_v1 as v1;
+use seedlog_log::{Checkpoint, ReceivedPieces};
+use seedlog_runtime::blocking;
 use std::collections::BTreeMap;
 
 /// One question to each of several peers, until one of them has the entries.
@@ -36,6 +39,23 @@ impl<'a> Round<'a> {
             }
         }
         None
+    }
+
+    /// Fetches the rest of the checkpoint whose first piece is in `response`, the last answer.
+    ///
+    /// # Errors
+    /// If the peer stops answering, or its log begins at another checkpoint meanwhile.
+    pub async fn checkpoint(&self, mut response: v1::EntriesResponse) -> Result<Checkpoint, String> {
+        let (node_id, address) = self.peer();
+        let mut received = ReceivedPieces::default();
+        loop {
+            let piece = wire::intact(response.checkpoint, response.checkpoint_crc).map_err(|bad| bad.to_string())?;
+            if let Some(whole) = received.add(&piece).map_err(|bad| bad.to_string())? {
+                return blocking(move || Checkpoint::decode(&whole)).await.map_err(|bad| bad.to_string());
+            }
+            let next = EntryQuery { checkpoint_position: received.position(), ..self.query.clone() };
+            response = self.peers.entries(node_id, address, &next).await.map_err(|status| status_reason(&status))?;
+        }
     }
 
     /// The last answer did not help: notes the reason, and goes on to the next peer.

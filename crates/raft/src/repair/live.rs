@@ -241,7 +241,13 @@ impl RepairWorker {
                     (from, before) = (from + 1, Some(copy.id));
                     continue;
                 }
-                let query = EntryQuery { entries: from..gap.to, before, then: gap.then, committed: true };
+                let query = EntryQuery {
+                    entries: from..gap.to,
+                    before,
+                    then: gap.then,
+                    committed: true,
+                    checkpoint_position: 0,
+                };
                 let about = format!("{damaged} and lacks entries {from}..{}", gap.to);
                 if !addresses.is_empty() {
                     self.note_damage(segment.first_index()).await;

@@ -16,6 +16,7 @@ pub struct Applied {
     pub deleted_end: u64,
     pub relocated_end: u64,
     pub has_groups: bool,
+    pub producer_bytes: usize,
 }
 
 impl From<&Checkpoint> for Applied {
@@ -29,7 +30,8 @@ impl From<&Checkpoint> for Applied {
             appended_records: state.appended_records,
             deleted_end: state.deleted_end,
             relocated_end: state.relocated_end,
-            has_groups: state.groups.iter().len() > 0,
+            has_groups: !state.groups.is_empty(),
+            producer_bytes: state.producers.bytes(),
         }
     }
 }

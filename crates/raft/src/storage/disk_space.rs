@@ -32,6 +32,7 @@ pub struct DiskSpace {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     reserve_bytes: u64,
+    checkpoint_bytes: AtomicU64,
     measured: Mutex<Option<Measurement>>,
     /// The leader's last entries that did not fit beside the reserve: their bytes, and whether this node refused them.
     excess: Mutex<Option<(u64, bool)>>,
@@ -74,6 +75,7 @@ impl DiskSpace {
             disk,
             dir,
             reserve_bytes,
+            checkpoint_bytes: AtomicU64::new(0),
             measured: Mutex::new(None),
             excess: Mutex::new(None),
             probing: Mutex::new(None),
@@ -82,10 +84,25 @@ impl DiskSpace {
         }
     }
 
-    /// Measures the free space. Blocking. If the file system does not report it, the space counts as unlimited, and a
-    /// write may fail.
+    pub fn set_checkpoint_bytes(&self, bytes: u64) {
+        self.checkpoint_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// No entry may take this space: any entry can lead to a new segment and to a purge, and each writes a checkpoint.
+    pub fn for_checkpoints_bytes(&self) -> u64 {
+        2 * self.checkpoint_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The space that records leave free. It grows with the checkpoints, so that a trim still fits after them.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.reserve_bytes.max(2 * self.for_checkpoints_bytes())
+    }
+
+    /// Measures the free space, without that for checkpoints. Blocking. If the file system does not report it, the space
+    /// counts as unlimited, and a write may fail.
     pub fn measure(&self) -> u64 {
-        let free_bytes = self.disk.free_bytes(&self.dir).unwrap_or(u64::MAX);
+        let free_bytes =
+            self.disk.free_bytes(&self.dir).map_or(u64::MAX, |free| free.saturating_sub(self.for_checkpoints_bytes()));
         *self.measured.lock().expect("no holder panics") = Some(Measurement { free_bytes, at: clock::now() });
         free_bytes
     }
@@ -133,8 +150,8 @@ impl DiskSpace {
     pub fn shortage(&self) -> Option<(Full, bool)> {
         let (wanted_bytes, refused) = (*self.excess.lock().expect("no holder panics"))?;
         let free_bytes = (*self.measured.lock().expect("no holder panics"))?.free_bytes;
-        let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes };
-        (free_bytes <= self.reserve_bytes.saturating_add(wanted_bytes)).then_some((full, refused))
+        let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes() };
+        (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some((full, refused))
     }
 
     /// Reserves space for a leader's entries without records. They may use the reserve except its last part.
@@ -144,7 +161,7 @@ impl DiskSpace {
     pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
         let reserved = self.reserve(Purpose::Following, bytes).await;
         // The leader must learn that its commands use up this node's reserve, although it sends no records.
-        let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes);
+        let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes());
         let mut excess = self.excess.lock().expect("no holder panics");
         // The refused records would have come before these entries, so the leader does not have them any more.
         let wanted_bytes = excess.map(|(wanted_bytes, _)| wanted_bytes).or(uses_reserve.then_some(bytes));
@@ -162,14 +179,14 @@ impl DiskSpace {
     /// # Errors
     /// [`Full`] if the entries do not fit beside all earlier reservations and what their purpose leaves free.
     pub async fn reserve(self: &Arc<DiskSpace>, purpose: Purpose, bytes: u64) -> Result<Reservation, Full> {
-        let kept_bytes = purpose.kept_bytes(self.reserve_bytes);
+        let kept_bytes = purpose.kept_bytes(self.reserve_bytes());
         let all = self.reserved_bytes.clone();
         let reserved = all.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = Reservation { bytes, all };
         let needed = kept_bytes.saturating_add(reserved);
         let measured = *self.measured.lock().expect("no holder panics");
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
-        let is_small = reserved <= self.reserve_bytes / 8;
+        let is_small = reserved <= self.reserve_bytes() / 8;
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
             return Ok(reservation);
         }

@@ -7,7 +7,7 @@ use crate::storage::state_machine::{CurrentSnapshot, Raft};
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::RaftLogStorage as _;
-use seedlog_log::EntryId;
+use seedlog_log::{Config, EntryId};
 use seedlog_runtime::{select, watch};
 
 /// Purges after each deletion or relocation of records and after each new segment, until the node stops.
@@ -18,11 +18,12 @@ pub async fn run(
     state: SharedState,
     progress: Progress,
     freed: watch::Sender<u64>,
-    segment_bytes_max: u64,
+    config: Config,
 ) {
     // The newest segment may take all the space of a small disk. Only a closed segment can go.
     let is_worth_closing = |applied: &Applied| {
-        applied.kept_records == 0 && store.reader().active_bytes() >= (segment_bytes_max / 2).min(1 << 20)
+        applied.kept_records == 0
+            && store.reader().active_bytes() >= config.worth_freeing_bytes(store.reader().checkpoint_bytes())
     };
     let (mut done, mut checked_index, mut boundary) = (0, 0, Some(0));
     loop {

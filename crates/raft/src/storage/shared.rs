@@ -7,6 +7,7 @@ use crate::measures::Measures;
 use crate::types::{LogId, Vote};
 use seedlog_log::Checkpoint;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::disk::ReadCounter;
 use seedlog_runtime::{blocking, watch};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -24,17 +25,40 @@ pub struct SharedLog {
     pub(super) committed: Mutex<Option<LogId>>,
     /// The index of the first entry that still has a file.
     pub(super) first_on_disk: watch::Sender<u64>,
-    /// When the writer began its current disk operation. `None` between two operations.
-    disk_operation: Mutex<Option<Instant>>,
-    /// When each read or removal of a file began that a thread runs now.
-    calls: Mutex<Vec<Instant>>,
+    /// The writer's current disk operation.
+    disk_operation: Mutex<Option<Wait>>,
+    /// The reads and removals of files that other threads run now.
+    calls: Mutex<Vec<Wait>>,
     pub journal: Journal,
     pub measures: Measures,
+}
+
+/// A step that uses the disk. It may make thousands of reads, so only the time since the last one shows a stall.
+struct Wait {
+    reads: ReadCounter,
+    /// The count at the last look, and since when it has had this value.
+    seen: u64,
+    since: Instant,
+}
+
+impl Wait {
+    fn new(reads: &ReadCounter) -> Wait {
+        Wait { reads: reads.clone(), seen: 0, since: clock::now() }
+    }
+
+    fn is_stalled(&mut self, longest: Duration) -> bool {
+        if self.reads.get() != self.seen {
+            self.seen = self.reads.get();
+            self.since = clock::now();
+        }
+        self.since.elapsed() > longest
+    }
 }
 
 /// A disk operation of the writer. Drop this value when the operation has ended.
 pub struct DiskOperation {
     shared: Arc<SharedLog>,
+    pub reads: ReadCounter,
 }
 
 impl Drop for DiskOperation {
@@ -46,15 +70,19 @@ impl Drop for DiskOperation {
 /// A read or the removal of a file, which has not ended.
 pub struct DiskCall {
     shared: Arc<SharedLog>,
-    began: Instant,
+    reads: ReadCounter,
+}
+
+impl DiskCall {
+    /// Runs the call on this thread.
+    pub fn run<T>(self, call: impl FnOnce() -> T) -> T {
+        self.reads.counting(call)
+    }
 }
 
 impl Drop for DiskCall {
     fn drop(&mut self) {
-        let mut calls = self.shared.calls();
-        if let Some(at) = calls.iter().position(|began| *began == self.began) {
-            calls.remove(at);
-        }
+        self.shared.calls().retain(|call| !call.reads.is_same(&self.reads));
     }
 }
 
@@ -83,34 +111,34 @@ impl SharedLog {
     }
 
     pub fn begin_disk_operation(self: &Arc<SharedLog>) -> DiskOperation {
-        *self.disk_operation.lock().expect("no holder panics") = Some(clock::now());
-        DiskOperation { shared: self.clone() }
+        let reads = ReadCounter::default();
+        *self.disk_operation.lock().expect("no holder panics") = Some(Wait::new(&reads));
+        DiskOperation { shared: self.clone(), reads }
     }
 
     /// Whether the writer waits for the disk, and has done so for longer than `longest`.
     pub fn is_disk_stalled(&self, longest: Duration) -> bool {
-        self.disk_operation.lock().expect("no holder panics").is_some_and(|since| since.elapsed() > longest)
+        self.disk_operation.lock().expect("no holder panics").as_mut().is_some_and(|wait| wait.is_stalled(longest))
     }
 
     /// Runs a read of the disk on a blocking thread. [`SharedLog::is_call_stalled`] notices if it does not end.
     pub async fn read<T: Send + 'static>(self: &Arc<SharedLog>, read: impl FnOnce() -> T + Send + 'static) -> T {
         let call = self.begin_call();
-        blocking(move || (read(), drop(call)).0).await
+        blocking(move || call.run(read)).await
     }
 
     /// Notes that another task than the writer waits for the disk, until the result is dropped.
     pub fn begin_call(self: &Arc<SharedLog>) -> DiskCall {
-        let mut calls = self.calls();
-        let began = clock::now();
-        calls.push(began);
-        DiskCall { shared: self.clone(), began }
+        let reads = ReadCounter::default();
+        self.calls().push(Wait::new(&reads));
+        DiskCall { shared: self.clone(), reads }
     }
 
     pub fn is_call_stalled(&self, longest: Duration) -> bool {
-        self.calls().first().is_some_and(|began| began.elapsed() > longest)
+        self.calls().iter_mut().any(|wait| wait.is_stalled(longest))
     }
 
-    fn calls(&self) -> MutexGuard<'_, Vec<Instant>> {
+    fn calls(&self) -> MutexGuard<'_, Vec<Wait>> {
         self.calls.lock().expect("no holder panics")
     }
 
@@ -138,5 +166,23 @@ impl SharedLog {
         let end = recent.durable_end();
         assert!(end <= recent.next_index(), "the log is durable up to index {end}, past its end");
         self.durable_end.send_if_modified(|current| std::mem::replace(current, end) != end);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedlog_runtime::disk::{Disk as _, OpenMode, RealDisk};
+
+    #[tokio::test]
+    async fn a_long_search_is_no_stall_while_its_reads_finish() {
+        let longest = Duration::from_secs(9);
+        let reads = ReadCounter::default();
+        let mut wait = Wait { since: clock::now() - 2 * longest, ..Wait::new(&reads) };
+        assert!(wait.is_stalled(longest));
+
+        let file = RealDisk.open(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").as_ref(), OpenMode::Read).unwrap();
+        reads.counting(|| file.read_at(&mut [0], 0)).unwrap();
+        assert!(!wait.is_stalled(longest));
     }
 }

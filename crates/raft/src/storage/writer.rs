@@ -11,7 +11,7 @@ use crate::storage::removal::Removal;
 use crate::storage::shared::SharedLog;
 use crate::storage::vote::VoteFile;
 use seedlog_log::{Entry, PurgedFiles, Reader, WriteError};
-use seedlog_runtime::{BlockingThread, buggify, clock, spawn};
+use seedlog_runtime::{BlockingThread, blocking, buggify, clock, spawn};
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io;
@@ -109,6 +109,7 @@ impl Writer {
     async fn run(mut self) {
         self.arm();
         while let Some(request) = self.next().await {
+            self.disk_space.set_checkpoint_bytes(self.reader.checkpoint_bytes());
             if self.failed.is_some() {
                 if let Some(done) = self.refuse(request) {
                     return drop(done);
@@ -158,11 +159,28 @@ impl Writer {
                     {
                         tracing::warn!(%error, "cannot note where the log ends; the next start is as after a crash");
                     }
+                    self.write(|log| log.finish_deferred()).await;
                     self.removal.finish().await;
                     return drop(done);
                 }
             }
+            self.start_deferred();
         }
+    }
+
+    /// Lets another thread write the checkpoint of a new segment.
+    fn start_deferred(&mut self) {
+        let Some(deferred) = self.log().take_deferred() else { return };
+        let call = self.shared.begin_call();
+        let stop = self.stop.clone();
+        drop(spawn(async move {
+            if buggify!("deferred_checkpoints") {
+                clock::sleep(Duration::from_millis(300)).await;
+            }
+            if let Err(error) = blocking(move || call.run(|| deferred.finish())).await {
+                stop.fail(error);
+            }
+        }));
     }
 
     /// Returns the next request, after moving all queued requests to `pending`.
@@ -306,10 +324,11 @@ impl Writer {
         F: FnOnce(&mut seedlog_log::Writer) -> Result<R, WriteError> + Send + 'static,
         R: Send + 'static,
     {
-        let _operation = self.shared.begin_disk_operation();
+        let operation = self.shared.begin_disk_operation();
+        let reads = operation.reads.clone();
         let mut log = self.log.take().expect("no step is under way");
         let written = self.thread.run(move || {
-            let result = step(&mut log);
+            let result = reads.counting(|| step(&mut log));
             (log, result)
         });
         let (log, result) = written.await;

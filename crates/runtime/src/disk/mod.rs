@@ -9,11 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod error;
+mod reads;
 mod real;
 mod reserve;
 pub mod sim;
 
 pub use error::DiskError;
+pub use reads::ReadCounter;
 pub use real::{RealDisk, fail_too_long_files, file_bytes_max, open_files_max, raise_open_files_max};
 pub use reserve::{ReservingDisk, reserved_bytes};
 pub use sim::SimDisk;

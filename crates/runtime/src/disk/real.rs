@@ -235,7 +235,9 @@ struct RealFile {
 
 impl File for RealFile {
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
-        uninterrupted(|| self.file.read_at(buf, position)).map_err(|error| named("read", &self.path, error))
+        let read = uninterrupted(|| self.file.read_at(buf, position));
+        super::reads::note_read();
+        read.map_err(|error| named("read", &self.path, error))
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {

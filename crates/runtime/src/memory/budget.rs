@@ -35,6 +35,17 @@ impl Budget {
         self.0
     }
 
+    /// The memory from which the limits of the log's state follow. Each segment stores the whole state, so more than
+    /// 32 GiB do not count.
+    pub fn for_state(self) -> usize {
+        (self.0 as u64).min(32 << 30) as usize
+    }
+
+    /// `count` for each GiB of [`Budget::for_state`], and at least `count`.
+    pub fn per_gib(self, count: usize) -> usize {
+        count.max((count as u64 * (self.for_state() / MIB) as u64 / 1024) as usize)
+    }
+
     /// The limit for all charges together.
     pub fn charged_bytes(self) -> usize {
         (self.0 - OWN_BYTES) / 2
@@ -69,11 +80,6 @@ impl Budget {
     /// The largest segment that a repair can hold in memory twice, in whole MiB.
     pub fn segment_bytes(self) -> u64 {
         (self.0 / 16 / MIB * MIB) as u64
-    }
-
-    /// How many closed segments stay open. The mapped index of each one takes up to 1 MiB.
-    pub fn open_segments(self) -> usize {
-        self.0 / 16 / MIB
     }
 
     /// How many nodes a cluster with this leader may have. For each of the others, the leader holds up to 16 MiB of

@@ -10,22 +10,12 @@ use std::collections::BTreeMap;
 pub struct Buggify {
     chances: BTreeMap<String, f64>,
     fired: BTreeMap<&'static str, u64>,
-    scaled_max: Option<usize>,
 }
 
 /// Sets the chance with which the point is true from now on.
 pub fn set_buggify(point: &str, probability: f64) {
     assert!((0.0..=1.0).contains(&probability), "{probability} is no probability");
     with(|world| world.buggify.chances.insert(point.to_owned(), probability));
-}
-
-/// Lowers each limit that the product asks for with [`crate::scaled`] to `max`. Call this before the first node starts.
-pub fn set_scaled_max(max: usize) {
-    with(|world| world.buggify.scaled_max = Some(max));
-}
-
-pub fn scaled(limit: usize) -> usize {
-    with(|world| world.buggify.scaled_max).map_or(limit, |max| max.min(limit))
 }
 
 /// How often each point was true.

@@ -15,7 +15,7 @@ mod versions;
 mod world;
 
 pub use blocking::{BlockingTimes, Moment, blocking_steps, crash_at_step, set_blocking, set_stalled_disk};
-pub use buggify::{buggify_fired, set_buggify, set_scaled_max};
+pub use buggify::{buggify_fired, set_buggify};
 pub use calls::{
     AnyMessage, break_connections, calls_fired, crash_at_answer, forget_crash_at_answer, oversized, set_doubled_calls,
     set_flipped_bits, set_late_calls, set_node_message_bytes_max, set_slow_link,
@@ -29,7 +29,7 @@ pub use versions::{Call, Versions, set_versions};
 pub use world::{halt, keyed_rng, rng_here, set_seed, unhalt};
 
 pub(crate) use blocking::{blocking_step, wait_for_disk};
-pub(crate) use buggify::{buggified, scaled};
+pub(crate) use buggify::buggified;
 pub(crate) use calls::{
     Open, answering, count_large, count_served_late, dawdle, is_served_late, may_serve_late, node_message_bytes_max,
     note_oversized, perhaps_flipped, twin,

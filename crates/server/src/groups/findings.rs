@@ -12,18 +12,23 @@ const REBALANCES_MINUTES: u64 = 10;
 const FINDINGS_MAX: usize = 10;
 
 /// `now_ms` counts from 1970.
-pub fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
-    let rebalancing = groups.iter().filter_map(|(name, group)| rebalancing(name, group, now_ms)).take(FINDINGS_MAX);
-    let trimmed = groups.iter().filter_map(|(name, group)| trimmed(name, group, topics)).take(FINDINGS_MAX);
+pub async fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
     let with_trims = topics.partitions().filter(|it| it.first_offset > 0).map(|it| (it.topic, it.id)).collect();
-    let unread = groups.iter().filter_map(|(name, group)| unread(name, group, topics, &with_trims)).take(FINDINGS_MAX);
-    let ahead = groups.iter().filter_map(|(name, group)| ahead(name, group, topics)).take(FINDINGS_MAX);
-    // No group has the empty name, and a small group needs about this much.
-    let full = groups.check_size("", 2000).err().map(|limit| {
-        let advice = "delete unused groups: see `seedlog group list` and `seedlog group delete`, and group-retention";
-        finding("GROUP_LIMIT", Certainty::Certain, format!("the cluster takes no new group: {limit}"), advice)
-    });
-    rebalancing.chain(trimmed).chain(unread).chain(ahead).chain(full).collect()
+    let mut by_kind: [Vec<Finding>; 4] = Default::default();
+    for (name, group) in groups.iter() {
+        let found = [
+            rebalancing(name, group, now_ms),
+            trimmed(name, group, topics),
+            unread(name, group, topics, &with_trims),
+            ahead(name, group, topics),
+        ];
+        for (kept, found) in by_kind.iter_mut().zip(found).filter(|(kept, _)| kept.len() < FINDINGS_MAX) {
+            kept.extend(found);
+        }
+        // All groups together can have millions of offsets.
+        seedlog_runtime::yield_now().await;
+    }
+    by_kind.concat()
 }
 
 fn rebalancing(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {

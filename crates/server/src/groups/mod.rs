@@ -9,6 +9,7 @@ pub(crate) use shown::lag;
 pub(crate) use shown::{by_topic, committed};
 
 use crate::error::malformed;
+use crate::limits::LIST_BYTES;
 use crate::open::TO_DESCRIBE_A_GROUP;
 use crate::service::Service;
 use prost::Message as _;
@@ -22,9 +23,6 @@ use seedlog_auth::Action;
 use seedlog_log::{Committed, Committer, PartitionId, Refusal};
 use seedlog_raft::{ProduceError, Topic};
 use std::collections::BTreeMap;
-
-/// A list ends with the group that passes this size.
-const LIST_BYTES: usize = 1 << 20;
 
 impl Service {
     /// # Errors
@@ -113,6 +111,7 @@ impl Service {
             let group = shown::group(name, group, &topics, false, |topic| self.may_see(topic));
             bytes += group.encoded_len();
             list.groups.push(group);
+            seedlog_runtime::yield_now().await;
         }
         Ok(list)
     }
@@ -144,7 +143,6 @@ impl Service {
                     return Err(ApiError::UnknownGroup { name: request.group.clone() });
                 }
                 let partitions = topics.get(topic).map(|topic| topic.partitions.to_vec()).unwrap_or_default();
-                drop((groups, topics));
                 let _counted = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
                 group.commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect()).await
             }

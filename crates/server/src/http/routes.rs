@@ -103,7 +103,7 @@ impl Endpoint {
             Endpoint::DescribeTopic => &["topic_id", "producer_id"],
             Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => &["topic_id"],
             Endpoint::Metrics | Endpoint::GetOffsets => &["topic"],
-            Endpoint::ListGroups => &["after"],
+            Endpoint::ListTopics | Endpoint::ListGroups => &["after"],
             _ => &[],
         }
     }
@@ -259,7 +259,7 @@ async fn run(
         Endpoint::Tail => events::tail(service, topic, query, &parts.headers, call).await,
         Endpoint::Servers => servers::servers(&service).await,
         Endpoint::RegisterProducer => producers::register(&service).await,
-        Endpoint::ListTopics => topics::list(&service).await,
+        Endpoint::ListTopics => topics::list(&service, query).await,
         Endpoint::CreateTopic => topics::create(&service, topic, &body).await,
         Endpoint::DescribeTopic => topics::describe(&service, topic, query).await,
         Endpoint::SetTopic => topics::set(&service, topic, query, &body).await,

@@ -48,6 +48,7 @@ struct List {
     bytes: u64,
     live_bytes: u64,
     relocated_bytes: u64,
+    has_more: bool,
 }
 
 #[derive(Serialize)]
@@ -97,11 +98,12 @@ struct PositionOut {
     next_sequence: u32,
 }
 
-pub async fn list(service: &Service) -> Result<Response, Failure> {
-    let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes } =
-        service.list_topics(ListTopicsRequest {}).await?;
+pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure> {
+    let after = query.text("after").unwrap_or_default().to_owned();
+    let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes, has_more } =
+        service.list_topics(ListTopicsRequest { after }).await?;
     let topics = topics.into_iter().map(shown).collect();
-    Ok(answer::json(&List { topics, segments, bytes, live_bytes, relocated_bytes }))
+    Ok(answer::json(&List { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
 }
 
 /// Without a body, the topic gets the default settings.

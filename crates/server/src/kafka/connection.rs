@@ -3,10 +3,12 @@
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
 //! have their responses. Bytes that are no request end the connection, because the protocol has no response for them.
 
+use super::fetch::Fetches;
 use super::frame::Frame;
 use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
+use super::succession::Succession;
 use super::versions::{self, Software};
 use super::{
     alter_configs, commits, create_topics, delete_offsets, describe_configs, fetch, groups, members, metadata, offsets,
@@ -33,8 +35,13 @@ pub fn server(service: Service) -> Kafka {
 
 async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
     let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
-    let connection =
-        Connection { service, responses, writes: Writes::default(), has_fetched: false, software: Software::default() };
+    let connection = Connection {
+        service,
+        responses,
+        writes: Writes::default(),
+        fetches: Fetches::default(),
+        software: Software::default(),
+    };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
     let _ = clock::timeout(LINGER_MAX, async { while reader.read(4 << 10).await.is_ok() {} }).await;
     read.and(sent)
@@ -44,20 +51,21 @@ struct Connection {
     service: Service,
     responses: Responses,
     writes: Writes,
-    /// Whether the leader has confirmed the state of this node for a fetch on this connection.
-    has_fetched: bool,
+    fetches: Fetches,
     software: Software,
 }
 
 impl Connection {
     async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
         let (service, closing) = (self.service.clone(), self.writes.closing());
+        let succession = Succession::default();
         // A client takes a closed connection as the reason to ask another node.
         let mut ended = pin!(async {
             select! {
                 () = service.stopping().wait() => {}
                 _ = service.monitor().out_of_service() => {}
                 () = closing.wait() => {}
+                () = succession.ended(&service) => {}
             }
         });
         loop {
@@ -65,12 +73,12 @@ impl Connection {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
             };
-            self.handle(frame).await?;
+            self.handle(frame, &succession).await?;
         }
     }
 
-    async fn handle(&mut self, mut frame: Frame<'_>) -> io::Result<()> {
-        let Connection { service, responses, writes, has_fetched, software } = self;
+    async fn handle(&mut self, mut frame: Frame<'_>, succession: &Succession) -> io::Result<()> {
+        let Connection { service, responses, writes, fetches, software } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -85,6 +93,9 @@ impl Connection {
             _ => return Err(versions::unsupported(&frame.header, software)),
         };
         frame.finish_header(api.version(version)).await?;
+        if matches!(api, Api::Heartbeat | Api::OffsetCommit) {
+            succession.note(service);
+        }
 
         macro_rules! respond {
             (|$handler:ident, $request:pat_param| $response:expr) => {{
@@ -100,7 +111,9 @@ impl Connection {
             };
         }
         let response = match api {
-            Api::Produce => return writes.produce(Handler::begin(service, api, version), frame, responses).await,
+            Api::Produce => {
+                return writes.produce(Handler::begin(service, api, version), frame, responses, succession).await;
+            }
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| metadata::sasl_handshake(handler, request)),
             Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
@@ -110,7 +123,9 @@ impl Connection {
             }
             Api::InitProducerId => respond!(produce::init_producer_id),
             Api::Fetch => {
-                respond!(|handler, request| fetch::fetch(handler, request, has_fetched, frame.followed()).await)
+                respond!(|handler, request| {
+                    fetch::fetch(handler, request, fetches, succession, software, frame.followed()).await
+                })
             }
             Api::ListOffsets => respond!(offsets::list_offsets),
             Api::CreateTopics => respond!(create_topics::create),

@@ -121,7 +121,7 @@ impl From<ApiError> for KafkaError {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
             OutcomeUnknown => ErrorCode::REQUEST_TIMED_OUT,
-            DiskFull { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
+            DiskFull { .. } | ProducerLimit { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
             Unauthenticated | PermissionDenied { .. } => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
             Internal { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
             _ => ErrorCode::INVALID_REQUEST,

@@ -5,7 +5,10 @@
 
 use super::error::KafkaError;
 use super::handler::Handler;
+use super::redirects::{REDIRECT_FROM_VERSION, Redirects, bytes_behind};
+use super::succession::Succession;
 use super::topic_id::identify;
+use super::versions::Software;
 use crate::limits::READ_RECORDS_MAX;
 use crate::open::Target;
 use futures_util::StreamExt as _;
@@ -16,7 +19,7 @@ use seedlog_kafka::messages::{
     FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, READ_COMMITTED,
 };
 use seedlog_kafka::{Batches, ErrorCode};
-use seedlog_log::StoredBatch;
+use seedlog_log::{PartitionId, StoredBatch};
 use seedlog_raft::Partition;
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Budget;
@@ -28,6 +31,19 @@ use std::time::Duration;
 const BATCH_BYTES: usize = 128;
 /// The memory of the cursor of one partition, and of its wait.
 const WAIT_BYTES: usize = 768;
+/// After reading for this time, the node responds with what it has. Thousands of quiet partitions on a slow disk would
+/// otherwise take longer than the client waits.
+const READING_MAX: Duration = Duration::from_millis(500);
+
+/// The Fetch requests of one connection.
+#[derive(Default)]
+pub struct Fetches {
+    /// Whether the leader has confirmed the state of this node for one of them.
+    is_confirmed: bool,
+    /// The first partition for which the last response had no room. The next fetch begins there, so that none starves.
+    unserved: Option<PartitionId>,
+    redirects: Redirects,
+}
 
 /// The progress of a request in one partition.
 struct Cursor {
@@ -37,6 +53,8 @@ struct Cursor {
     /// How many bytes the client still takes from this partition.
     room: usize,
     batches: Batches,
+    /// The broker that the client should ask instead. Clients drop the records that come with a redirect.
+    redirect: Option<i32>,
 }
 
 /// The bytes of all batches in the response, and their limit.
@@ -45,12 +63,14 @@ struct Size {
     max: usize,
 }
 
-/// `is_confirmed` says whether the leader has confirmed an earlier fetch of this connection. `interruption` ends the
-/// wait: a connection that its client has closed must not keep its memory, and a further request must not wait.
+/// `interruption` ends the wait: a connection that its client has closed must not keep its memory, and a further
+/// request must not wait.
 pub async fn fetch(
     handler: &mut Handler,
     request: FetchRequest,
-    is_confirmed: &mut bool,
+    fetches: &mut Fetches,
+    succession: &Succession,
+    software: &Software,
     interruption: impl Future<Output = ()>,
 ) -> FetchResponse {
     if request.session_epoch > 0 {
@@ -62,15 +82,21 @@ pub async fn fetch(
     let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     handler.count(count * WAIT_BYTES).await;
     let mut cursors = Vec::with_capacity(count);
+    let leadership = succession.check(&handler.service);
     for topic in &request.topics {
         for asked in &topic.partitions {
-            cursors.push(Cursor::open(handler, topic, asked, is_confirmed).await);
+            cursors.push(match leadership.clone() {
+                Ok(()) => Cursor::open(handler, topic, asked, &mut fetches.is_confirmed).await,
+                Err(moved) => Err(moved),
+            });
         }
     }
+    redirect(handler, software, &mut cursors, &mut fetches.redirects);
+
     let mut size = Size { bytes: 0, max: bytes(request.max_bytes).min(Budget::current().fetch_bytes()) };
     let mut interruption = pin!(interruption);
     loop {
-        let is_complete = read_all(handler, &mut cursors, &mut size).await;
+        let is_complete = read_all(handler, &mut cursors, &mut size, &mut fetches.unserved).await;
         if is_complete || size.bytes >= bytes(request.min_bytes) {
             break;
         }
@@ -112,13 +138,52 @@ fn bytes(limit: i32) -> usize {
     limit.try_into().unwrap_or(0)
 }
 
+/// Sends the partitions with unread records to a follower, if the client has a backlog.
+fn redirect(
+    handler: &Handler,
+    software: &Software,
+    cursors: &mut [Result<Cursor, KafkaError>],
+    redirects: &mut Redirects,
+) {
+    if handler.version < REDIRECT_FROM_VERSION || handler.service.monitor().leads().is_none() {
+        return;
+    }
+    let behind = |cursor: &Cursor| cursor.partition.state().map_or(0, |state| bytes_behind(&state, cursor.next));
+    let behind_bytes = cursors.iter().flatten().map(behind).fold(0, u64::saturating_add);
+    let Some(follower) = redirects.follower(&handler.service, software, behind_bytes) else { return };
+    for cursor in cursors.iter_mut().flatten() {
+        if behind(cursor) > 0 && redirects.add(cursor.partition.id()) {
+            cursor.redirect = Some(follower);
+        }
+    }
+}
+
 /// Reads what each partition has. Returns true if the client should not wait: after an error, or at a limit.
-async fn read_all(handler: &mut Handler, cursors: &mut [Result<Cursor, KafkaError>], size: &mut Size) -> bool {
+async fn read_all(
+    handler: &mut Handler,
+    cursors: &mut [Result<Cursor, KafkaError>],
+    size: &mut Size,
+    unserved: &mut Option<PartitionId>,
+) -> bool {
+    let mut in_turn: Vec<_> = cursors.iter_mut().collect();
+    if let Some(first) = unserved.take() {
+        // Clients change the order of their partitions, so the turns follow the ids.
+        in_turn.sort_by_key(|slot| slot.as_ref().ok().map(|cursor| cursor.partition.id().wrapping_sub(first)));
+    }
+    let began = clock::now();
     let mut is_complete = false;
-    for slot in cursors {
+    for slot in in_turn {
+        if size.bytes > 0 && began.elapsed() > READING_MAX {
+            size.max = 0;
+        }
         if let Ok(cursor) = slot {
             match cursor.read(handler, size).await {
-                Ok(has_more) => is_complete |= has_more,
+                Ok(has_more) => {
+                    is_complete |= has_more;
+                    if has_more && cursor.batches.0.is_empty() && cursor.redirect.is_none() {
+                        unserved.get_or_insert(cursor.partition.id());
+                    }
+                }
                 Err(error) => *slot = Err(error),
             }
         }
@@ -159,7 +224,8 @@ impl Cursor {
         }
 
         let (next, room) = (asked.offset.cast_unsigned(), bytes(asked.max_bytes));
-        let cursor = Cursor { name: name.to_owned(), partition, next, room, batches: Batches::default() };
+        let cursor =
+            Cursor { name: name.to_owned(), partition, next, room, batches: Batches::default(), redirect: None };
         match cursor.range(handler)? {
             (first, end) if (first..=end).contains(&next) => Ok(cursor),
             (first, end) => Err(ApiError::OffsetOutOfRange { asked: next, first, next: end }.into()),
@@ -174,7 +240,7 @@ impl Cursor {
     /// complete even beyond the limits, so that each reader makes progress.
     async fn read(&mut self, handler: &mut Handler, size: &mut Size) -> Result<bool, KafkaError> {
         let (end, room) = (self.range(handler)?.1, self.room.min(size.max.saturating_sub(size.bytes)));
-        if self.next >= end || (room == 0 && size.bytes > 0) {
+        if self.next >= end || self.redirect.is_some() || (room == 0 && size.bytes > 0) {
             return Ok(self.next < end);
         }
         // The access control list may have changed during the wait.
@@ -210,6 +276,7 @@ impl Cursor {
             high_watermark: end.cast_signed(),
             last_stable_offset: end.cast_signed(),
             log_start_offset: first.cast_signed(),
+            preferred_read_replica: self.redirect.unwrap_or(-1),
             batches: self.batches,
             ..FetchedPartition::default()
         })

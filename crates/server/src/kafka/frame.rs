@@ -5,7 +5,7 @@ use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::ApiError;
 use seedlog_kafka::{BadMessage, Decoder, ELEMENTS_MAX, Length, RequestHeader, Varint, Version, Wire};
-use seedlog_runtime::memory::{Charge, RESERVED_FROM_BYTES, Reservation, reservations};
+use seedlog_runtime::memory::{Budget, Charge, RESERVED_FROM_BYTES, Reservation, reservations};
 use seedlog_runtime::rpc::ByteReader;
 use std::io;
 
@@ -27,6 +27,10 @@ pub struct Frame<'a> {
 /// An error that ends the connection, and that the node logs.
 pub fn invalid(what: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_string())
+}
+
+fn elements_max() -> usize {
+    Budget::current().per_gib(ELEMENTS_MAX)
 }
 
 impl<'a> Frame<'a> {
@@ -93,8 +97,8 @@ impl<'a> Frame<'a> {
 
     fn add_elements(&mut self, count: usize) -> io::Result<usize> {
         self.elements += count;
-        if self.elements > ELEMENTS_MAX {
-            return Err(invalid(BadMessage::Elements { found: self.elements, max: ELEMENTS_MAX }));
+        if self.elements > elements_max() {
+            return Err(invalid(BadMessage::Elements { found: self.elements, max: elements_max() }));
         }
         Ok(count)
     }
@@ -140,7 +144,7 @@ impl<'a> Frame<'a> {
         }
         let _reservation = reserve(service, length).await.map_err(io::Error::other)?;
         let bytes = self.bytes(length).await?;
-        let mut decoder = Decoder::of_request(&bytes, self.version);
+        let mut decoder = Decoder::of_request(&bytes, self.version).with_limit(elements_max());
         let message = M::decode_tagged(&mut decoder).map_err(invalid)?;
         // The response repeats the names of the request.
         let charge = account.charge(2 * length + decoder.elements() * ELEMENT_BYTES);

@@ -2,6 +2,7 @@
 
 use super::error::KafkaError;
 use super::handler::Handler;
+use crate::limits::group_request_bytes_max;
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
@@ -111,8 +112,10 @@ async fn coordinate(
     // The leader has a copy.
     handler.count(bytes).await;
     let (group, service) = (handler.open_group(&[Action::Consume], &name).await?, &handler.service);
-    if bytes > GROUP_BYTES_MAX {
-        let refusal = BadGroup::TooLarge { bytes, max: GROUP_BYTES_MAX };
+    // The coordinator must see assignments that are too large, so that it does not ask for them again and again.
+    let max = if matches!(request, Request::Sync(_)) { GROUP_BYTES_MAX } else { group_request_bytes_max() };
+    if bytes > max {
+        let refusal = BadGroup::TooLarge { bytes, max };
         return Err(KafkaError::new(code_of(refusal), refusal));
     }
     let _call = service.member_calls().begin(&request)?;

@@ -23,6 +23,8 @@ use std::io;
 
 /// From this version on, Metadata finds a topic by its id.
 const BY_ID_FROM_VERSION: i16 = 12;
+/// The memory of a partition in a response, before its encoding.
+const PARTITION_BYTES: usize = 128;
 
 /// Whether a request creates the missing topics that its caller may write to.
 enum Creation {
@@ -84,6 +86,8 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
     if request.include_cluster_operations {
         response.authorized_operations = operations::of_cluster(service, has_rights);
     }
+    let partitions = results.iter().flat_map(|(_, found)| found).map(|found| found.topic.partitions() as usize);
+    handler.count(partitions.sum::<usize>() * PARTITION_BYTES).await;
     for (wanted, found) in results {
         response.topics.push(match found {
             Ok(found) => described(handler, found, &each, request.include_topic_operations),

@@ -12,10 +12,11 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
-use seedlog_log::StoredBatch;
+use seedlog_log::{StoredBatch, Stretch};
 use seedlog_raft::{Partition, ReadError};
 use seedlog_records::Batch;
 use seedlog_runtime::memory::Charge;
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -81,16 +82,31 @@ async fn search(
     partition: &Partition,
     time_ms: i64,
 ) -> Result<Option<ListedOffset>, ApiError> {
-    let (service, by_append_time) = (&handler.service, partition.shows_append_time());
-    let offsets = match by_append_time {
-        true => partition.offsets_since(time_ms.cast_unsigned()).await,
-        false => partition.offsets_to_search(time_ms.cast_unsigned()).await,
-    };
-    let mut scan = Scan::new(service, name, partition, offsets.map_err(|error| service.read_error(error, name))?);
-    while let Some(Scanned { stored, skipped }) = scan.next().await? {
-        if by_append_time {
-            return Ok(Some(listed(stored.first_offset + u64::from(skipped), stored.append_time_ms.cast_signed())));
+    let service = &handler.service;
+    let failed = |error| service.read_error(error, name);
+    if partition.shows_append_time() {
+        let offsets = partition.offsets_since(time_ms.cast_unsigned()).await.map_err(failed)?;
+        let first = Scan::new(service, name, partition, offsets).next().await?;
+        return Ok(first.map(|Scanned { stored, skipped }| {
+            listed(stored.first_offset + u64::from(skipped), stored.append_time_ms.cast_signed())
+        }));
+    }
+
+    let (mut from, end) = partition.range();
+    while from < end
+        && let Some(stretch) = partition.stretches(from, time_ms.cast_unsigned(), 1).await.map_err(failed)?.pop()
+    {
+        from = stretch.offsets.end;
+        if let Some(found) = first_in(Scan::new(service, name, partition, stretch.offsets), time_ms).await? {
+            return Ok(Some(found));
         }
+    }
+    Ok(None)
+}
+
+async fn first_in(mut scan: Scan<'_>, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
+    let service = scan.service;
+    while let Some(Scanned { stored, skipped }) = scan.next().await? {
         if Batch::timestamp_ms_max_of(stored.batch.bytes()) >= time_ms
             && let Some((index, found_ms)) =
                 service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?
@@ -112,11 +128,26 @@ async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> 
         return Ok(Some(found));
     }
 
-    // That record was deleted, and the log does not know the largest timestamp of the others.
+    // That record was deleted. The stretch that may have the largest timestamp of the others comes first.
+    let mut stretches = partition.stretches(0, 0, usize::MAX).await.map_err(|error| service.read_error(error, name))?;
+    stretches.sort_by_key(|stretch| Reverse(stretch.timestamp_ms_max));
+    let rank = |found: &ListedOffset| (found.timestamp, Reverse(found.offset));
+    let mut newest = ListedOffset::default();
+    for Stretch { offsets, timestamp_ms_max } in stretches {
+        if rank(&listed(offsets.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
+            break;
+        }
+        let found = newest_in_stretch(Scan::new(service, name, partition, offsets)).await?;
+        newest = std::cmp::max_by_key(newest, found, rank);
+    }
+    Ok(Some(newest))
+}
+
+async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError> {
+    let service = scan.service;
     let mut newest = ListedOffset::default();
     let mut newest_ms = newest.timestamp;
     let mut newest_batch = None;
-    let mut scan = Scan::new(service, name, partition, state.first_offset..state.next_offset);
     while let Some(scanned) = scan.next().await? {
         let header_ms = Batch::timestamp_ms_max_of(scanned.stored.batch.bytes());
         if scanned.skipped > 0 {
@@ -132,7 +163,7 @@ async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> 
     if let Some(scanned) = newest_batch {
         newest = newest_in(service, scanned).await?;
     }
-    Ok(Some(newest))
+    Ok(newest)
 }
 
 async fn newest_in(service: &Service, Scanned { stored, skipped }: Scanned) -> Result<ListedOffset, ApiError> {

@@ -9,6 +9,7 @@ use super::error::KafkaError;
 use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
 use super::responses::{Response, Responses};
+use super::succession::Succession;
 use crate::open::Target;
 use crate::service::Service;
 use crate::stopping::Stopping;
@@ -79,9 +80,20 @@ impl Writes {
     }
 
     /// Reads and proposes the batches of a request one after the other, and queues the response.
-    pub async fn produce(&self, mut handler: Handler, mut frame: Frame<'_>, responses: &Responses) -> io::Result<()> {
+    pub async fn produce(
+        &self,
+        mut handler: Handler,
+        mut frame: Frame<'_>,
+        responses: &Responses,
+        succession: &Succession,
+    ) -> io::Result<()> {
         let options: ProduceOptions = frame.field().await?;
         let mut refusal = check_options(&options, handler.version).err();
+        if options.acks == 0 {
+            succession.keep_open();
+        } else if let Err(moved) = succession.check_write(&handler.service) {
+            refusal.get_or_insert(moved);
+        }
         let mut topics = Vec::new();
         for _ in 0..frame.count().await? {
             let (name, mut partitions): (String, _) = (frame.field().await?, Vec::new());

@@ -14,6 +14,15 @@ const SOFTWARE_FROM_VERSION: i16 = 3;
 #[derive(Default)]
 pub struct Software(Option<String>);
 
+impl Software {
+    /// Whether the library is known to return to the leader when its preferred read replica fails. franz-go and KafkaJS,
+    /// for example, keep trying a dead follower for minutes.
+    pub fn returns_from_followers(&self) -> bool {
+        let known = ["rdkafka", "confluent-kafka", "apache-kafka-java", "sarama"];
+        self.0.as_ref().is_some_and(|software| known.iter().any(|name| software.contains(name)))
+    }
+}
+
 pub fn api_versions(handler: &Handler, request: ApiVersionsRequest, software: &mut Software) -> ApiVersionsResponse {
     if handler.version >= SOFTWARE_FROM_VERSION {
         let ApiVersionsRequest { software_name, software_version } = request;

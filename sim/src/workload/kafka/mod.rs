@@ -4,6 +4,8 @@
 pub mod admin;
 pub mod by_id;
 #[cfg(madsim)]
+pub mod crowd;
+#[cfg(madsim)]
 pub mod intruder;
 #[cfg(madsim)]
 pub mod member;
@@ -28,13 +30,15 @@ struct Session {
     connection: Option<Connection>,
     /// Whether the client has only the versions before the flexible encoding.
     is_old: bool,
+    /// When the last fetch began that was redirected on this connection.
+    redirected_ns: Option<u64>,
 }
 
 impl Session {
     fn new(maker: &Maker) -> Session {
         let is_old =
             keyed(maker.plan.seed, &["kafka versions".into(), u64::from(maker.client).into()]).random_bool(0.3);
-        Session { site: maker.plan.site, caller: maker.caller(), connection: None, is_old }
+        Session { site: maker.plan.site, caller: maker.caller(), connection: None, is_old, redirected_ns: None }
     }
 
     async fn connect(&mut self) -> io::Result<Connection> {
@@ -98,6 +102,7 @@ impl Session {
     /// The next request opens a new connection, probably to another node.
     fn move_on(&mut self) {
         self.connection = None;
+        self.redirected_ns = None;
         self.caller.failed();
     }
 }

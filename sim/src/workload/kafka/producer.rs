@@ -38,7 +38,7 @@ pub async fn produce(mut maker: Maker) {
             maker.world.lock().history[open.call].outcome = Outcome::Refused;
         }
         if maker.world.lock().forgets_producers {
-            // Each new id makes the log forget another producer, which must get some time to write.
+            // The other producers must get some room to write.
             madsim::time::sleep(pause(400, &mut maker.rng)).await;
         }
     }

@@ -95,6 +95,17 @@ impl Reader {
                 return None;
             }
         }
+        if fetched.preferred_read_replica >= 0 {
+            world.fired("kafka_fetch_redirected");
+            // The reader ignores the redirect, so the node must serve its next fetches.
+            let earlier_ns = self.session.redirected_ns.replace(called_ns);
+            if !fetched.batches.0.is_empty() || earlier_ns.is_some_and(|ns| now_ns() - ns < 30_000_000_000) {
+                world.complain(
+                    "kafka",
+                    format!("client {client} was redirected with records, or twice on a connection"),
+                );
+            }
+        }
         let records = fetched_records(&self.maker, fetched, offset);
         if let Some(first) = records.first().filter(|first| first.offset != offset) {
             complain(format!("the first record has offset {}", first.offset));

@@ -83,9 +83,11 @@ fn a_member_commits_nothing_for_a_topic_that_is_newer_than_its_assignment() {
 #[test]
 fn a_group_gives_back_the_space_of_members_that_have_all_left() {
     let mut log = Log::new();
-    for name in ["a", "b", "c", "d", "e"] {
-        log.begin(name, 1, &["a1"], 490_000).and_then(|()| log.begin(name, 2, &[], 0)).unwrap();
-    }
+    log.begin("g", 1, &["a1"], 490_000).unwrap();
+    log.begin("g", 2, &["a1"], 10).unwrap();
+    assert!(log.0.bytes() > 490_000);
+    log.begin("g", 3, &[], 0).unwrap();
+    assert_eq!(log.0.bytes(), GROUP_BYTES + 1);
 }
 
 #[test]
@@ -98,7 +100,7 @@ fn a_group_without_members_gives_back_the_space_of_deleted_offsets() {
         log.0.reserved_bytes
     };
     let [full, empty, _] = [large.clone(), None, large].map(&mut commit);
-    log.0.keep_partitions(|_| false);
+    log.0.remove_partitions(&[0, 1]);
     assert!(empty < full && log.0.reserved_bytes == empty, "{full} {empty}");
 }
 
@@ -115,26 +117,15 @@ fn a_mirror_moves_only_its_own_offsets_and_only_in_a_mirrored_topic() {
 }
 
 #[test]
-fn when_other_groups_have_taken_all_space_a_group_still_rebalances_and_commits() {
-    let mut log = Log::new();
-    log.begin("g", 1, &["a"], 3_500).unwrap();
-    log.commit("h", Committer::NonMember, 0, 1).unwrap();
-    log.begin("g", 2, &[], 0).unwrap();
-    let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 1, &["a"], 1_000).err());
-    assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: 1_000_000, .. }))), "{refused:?}");
-    let refused = (0..).find_map(|name: u32| log.begin(&name.to_string(), 2, &["a"], 3_000).err());
-    assert!(matches!(refused, Some(Refusal::Group(BadGroup::AllTooLarge { max: BYTES_MAX, .. }))), "{refused:?}");
-    assert_eq!((log.begin("g", 3, &["a"], 3_500), log.commit("h", Committer::NonMember, 0, 1 << 60)), (Ok(()), Ok(())));
-    assert!(crate::state::codec::encode(&log.0).len() <= BYTES_MAX);
-}
-
-#[test]
-fn only_an_idle_group_without_members_expires_and_its_place_is_free_again() {
+fn only_an_idle_group_without_members_expires_and_one_without_offsets_expires_sooner() {
     let mut log = Log::new();
     log.begin("g", 1, &["a"], 0).unwrap();
-    let refused = (0..).find_map(|name: u32| log.commit(&name.to_string(), Committer::NonMember, 0, 1).err());
-    assert_eq!(refused, Some(BadGroup::TooManyGroups { max: GROUPS_MAX }.into()));
-    assert!(!log.0.has_expired(14, 10));
-    log.0.expire(15, 10);
-    assert_eq!((log.0.iter().len(), log.0.reserved_bytes), (1, log.0.get("g").unwrap().reserved_bytes));
+    log.begin("unused", 1, &[], 0).unwrap();
+    log.commit("stopped", Committer::NonMember, 0, 1).unwrap();
+    let expired = |counted_ms| log.0.expired(counted_ms, 10, 3).collect::<Vec<_>>().join(" ");
+    assert_eq!([7, 8, 14, 15].map(expired), ["", "unused", "unused", "stopped unused"]);
+
+    log.0.expire(15, 10, 3);
+    assert_eq!(log.0.len(), 1);
+    assert_eq!(log.0.bytes(), log.0.get("g").unwrap().reserved_bytes);
 }

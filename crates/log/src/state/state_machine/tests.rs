@@ -1,7 +1,7 @@
 //! Tests of the fold. They write entries and outcomes as short words: `check("entries", "outcomes")`.
 
 use super::*;
-use crate::{BadTopic, Conditions, ConfigKey, TopicChange};
+use crate::{Conditions, ConfigKey, TopicChange};
 use seedlog_records::Batch;
 
 /// Records: `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in
@@ -109,15 +109,8 @@ fn a_late_entry_for_a_deleted_topic_does_not_reach_the_next_topic_of_its_name() 
 #[test]
 fn partitions_only_grow_within_the_limit_and_the_default_topic_stays_as_it_is() {
     check("new-a1 new-b1 grow3/1 grow2/1 new-c0", "/1 /2 /1/3/4 TooFewPartitions TooFewPartitions");
-    check("new-a10000 new-b1 grow4294967295/1", "/1/2/3/4 TooManyPartitions TooManyPartitions");
+    check("new-a10000 new-b10001 grow4294967295/1", "/1/2/3/4 TooWide TooWide");
     check("grow2 delete new-.1", "Default Default Name");
-}
-
-#[test]
-fn a_cluster_has_at_most_a_thousand_topics_beside_the_default_one() {
-    let mut topics = Topics::default();
-    let refused = (1..).find_map(|nth| Some((nth, topics.create(&nth.to_string(), TopicChange::default()).err()?)));
-    assert_eq!(refused, Some((1001, BadTopic::TooManyTopics { max: 1000 }.into())));
 }
 
 #[test]

@@ -1,19 +1,15 @@
 //! Everything that a node sends fits into a message, whatever the sizes of the entries are.
 
 use super::*;
-use crate::types::{self, Membership, Peer, Vote};
+use crate::types::{self, Vote};
 use crate::wire;
 use bytes::Bytes;
 use openraft::raft::AppendEntriesRequest;
 use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{
-    Append, CONFIG_BYTES_MAX, Checkpoint, Command, ConfigKey, EntryId, FeatureLevel, Identity, Kind, PARTITIONS_MAX,
-    ProducerSequence, TOPICS_MAX, TopicChange,
-};
+use seedlog_log::{EntryId, GROUP_BYTES_MAX, Identity, Kind};
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
-use std::collections::BTreeMap;
 
 /// All numbers are as long as they can be in a message.
 const LAST: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
@@ -84,45 +80,6 @@ fn the_largest_forwarded_call_fits_into_a_message() {
 }
 
 #[test]
-fn the_largest_checkpoint_fits_into_a_message() {
-    let peer = |number| {
-        (u64::MAX - number, Peer { name: "n".repeat(255), rpc_addr: "a".repeat(261), level: FeatureLevel(u32::MAX) })
-    };
-    let membership = types::encode_membership(&Membership::from((0..100).map(peer).collect::<BTreeMap<_, _>>()));
-    let mut checkpoint = Checkpoint { membership, ..Checkpoint::default() };
-    let mut apply = |kind, payload: Bytes| {
-        let id = EntryId { term: 1, index: checkpoint.next_index().max(1 << 60) };
-        checkpoint.apply(&Entry { id, kind, time_ms: u64::MAX, payload: payload.into() }).unwrap()
-    };
-    for number in 0..TOPICS_MAX {
-        let (partitions, mirror_of) = (Some((PARTITIONS_MAX / TOPICS_MAX) as u32), Some("m".repeat(64)));
-        let settings = TopicChange { partitions, mirror_of, ..TopicChange::default() };
-        let value = "x".repeat(CONFIG_BYTES_MAX / ConfigKey::ALL.len());
-        let settings = ConfigKey::ALL.iter().fold(settings, |change, key| change.with(*key, &value));
-        apply(Kind::Command, Command::CreateTopic { name: format!("{number:0249}"), settings }.encode());
-    }
-    for number in 0..2 * PARTITIONS_MAX as u32 {
-        let (id, partition) = ((1 << 62) + u64::from(number), 1 + number / 2);
-        apply(Kind::Command, Command::RegisterProducer { id }.encode());
-        apply(
-            Kind::Command,
-            Command::ContinueAt { partition, offset: 1 << 60, expected_offset: None, fencing_token: None }.encode(),
-        );
-        for sequence in 0..5 {
-            let mut append = Append { partition, ..vec![Bytes::new()].into() };
-            append.conditions.mirror = true;
-            append.batch = append.batch.with_producer(Some(ProducerSequence { id, epoch: 0, sequence }));
-            apply(Kind::Records, append.encode());
-        }
-    }
-    assert_eq!(checkpoint.state.appended_records, 10 * PARTITIONS_MAX as u64);
-    assert!(checkpoint.state.producers.len() < 2 * PARTITIONS_MAX, "the producers have filled their budget");
-    let request = v1::InstallSnapshotRequest {
-        route: route(),
-        leader: Some(v1::Ballot { term: u64::MAX, node_id: u64::MAX, committed: true }),
-        checkpoint: checkpoint.encode(),
-        checkpoint_crc: Some(u32::MAX),
-        acknowledged: Some(wire::log_id(types::log_id(LAST))),
-    };
-    assert!(request.encoded_len() <= MESSAGE_BYTES_MAX, "{}", request.encoded_len());
+fn the_largest_group_fits_into_a_message() {
+    assert!(GROUP_BYTES_MAX <= payload_bytes_max());
 }

@@ -11,6 +11,7 @@ mod connections;
 mod disk;
 mod format;
 mod groups;
+mod limits;
 mod page;
 mod raft;
 mod repair;
@@ -47,6 +48,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     disk::add(&mut page, node, disk);
     topics::add(&mut page, service);
     groups::add(&mut page, service);
+    limits::add(&mut page, node);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     if let Some(acl) = service.acl() {

@@ -61,7 +61,8 @@ fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<([S
 /// If this node knows no such topic, or the caller may not use it. Both errors are the same.
 pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Result<Response, ApiError> {
     check_topic_name(name).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
-    let topic = service.monitor().topics().into_iter().find(|topic| topic.name == name && is_shown(service, topic));
+    let topics = service.monitor().state().topics;
+    let topic = topics.find(name).and_then(|id| topics.info(id)).filter(|topic| is_shown(service, topic));
     let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
     let mut page = Page::new();
     let mut add = |metric, help, value: fn(&PartitionState) -> u64| {

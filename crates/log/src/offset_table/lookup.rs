@@ -1,0 +1,86 @@
+//! Looks up the rows of offset tables, in memory or in their files.
+
+use super::cache::Cache;
+use super::format::{Block, Directory};
+use super::row::{End, OffsetTable};
+use crate::state::partition::PartitionId;
+use seedlog_runtime::disk::File;
+use std::cell::LazyCell;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// About the memory of a partition in a computed table.
+const COMPUTED_ROW_BYTES: usize = 128;
+
+/// Names the files of a segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    pub first_index: u64,
+    /// Changes when the files are replaced.
+    pub version: u64,
+}
+
+pub(crate) struct OffsetTables(Mutex<Caches>);
+
+struct Caches {
+    /// The table of the last segment that the writer began. Its file may not exist yet.
+    newest: Option<(Key, OffsetTable)>,
+    /// The tables whose files are damaged.
+    computed: Cache<Key, OffsetTable>,
+    directories: Cache<Key, Arc<Directory>>,
+    blocks: Cache<(Key, usize), Arc<Block>>,
+}
+
+impl OffsetTables {
+    /// The caches take about 1/64 of `memory_bytes`, and at most 64 MiB.
+    pub fn new(memory_bytes: u64) -> OffsetTables {
+        let bytes = (memory_bytes / 64).min(64 << 20) as usize;
+        OffsetTables(Mutex::new(Caches {
+            newest: None,
+            computed: Cache::new(bytes / 4),
+            directories: Cache::new(bytes / 4),
+            blocks: Cache::new(bytes * 3 / 4),
+        }))
+    }
+
+    pub fn set_newest(&self, key: Key, table: OffsetTable) {
+        self.caches().newest = Some((key, table));
+    }
+
+    pub fn insert_computed(&self, key: Key, table: OffsetTable) {
+        let bytes = table.topics.partitions().len() * COMPUTED_ROW_BYTES;
+        self.caches().computed.insert(key, table, bytes);
+    }
+
+    /// `open` opens the segment's `.state` file. `None` if the file is needed, and is missing or damaged.
+    pub fn end(&self, key: Key, partition: PartitionId, open: impl FnOnce() -> Option<Arc<dyn File>>) -> Option<End> {
+        let mut caches = self.caches();
+        if let Some((_, newest)) = caches.newest.as_ref().filter(|(newest, _)| *newest == key) {
+            return Some(newest.end(partition));
+        }
+        if let Some(computed) = caches.computed.get(key) {
+            return Some(computed.end(partition));
+        }
+        let directory = caches.directories.get(key);
+        let block = directory.as_ref().and_then(|directory| caches.blocks.get((key, directory.block_of(partition))));
+        // Other lookups must not wait for the disk.
+        drop(caches);
+
+        let file = LazyCell::new(open);
+        let directory = directory.or_else(|| {
+            let read = Directory::read(file.as_deref()?).filter(|read| read.first_index == key.first_index)?;
+            let bytes = read.bytes();
+            Some(self.caches().directories.insert(key, read.into(), bytes))
+        })?;
+        let block = block.or_else(|| {
+            let number = directory.block_of(partition);
+            let read = directory.read_block(file.as_deref()?, number)?;
+            let bytes = read.bytes();
+            Some(self.caches().blocks.insert((key, number), read.into(), bytes))
+        })?;
+        Some(directory.end(&block, partition))
+    }
+
+    fn caches(&self) -> MutexGuard<'_, Caches> {
+        self.0.lock().expect("no holder panics")
+    }
+}

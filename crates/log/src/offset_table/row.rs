@@ -1,0 +1,98 @@
+//! The rows of an offset table, and a table in memory.
+
+use crate::state::batch::Append;
+use crate::state::partition::{PartitionId, PartitionState, Placement};
+use crate::state::topics::Topics;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The end of a partition before a segment. The first three numbers only grow from segment to segment: they are 0 before
+/// the partition is created, and the largest possible ones after it is deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct End {
+    pub next_offset: u64,
+    pub appended_bytes: u64,
+    pub timestamp_ms_max: u64,
+    /// The largest timestamp in the entries from `recent_from_index` on, which are usually those of the preceding segment.
+    pub recent_timestamp_ms_max: u64,
+    pub recent_from_index: u64,
+}
+
+impl End {
+    /// For a partition without a row, in a table whose next partition id is `next_id`.
+    pub fn absent(partition: PartitionId, next_id: PartitionId) -> End {
+        let all = if partition < next_id { u64::MAX } else { 0 };
+        End {
+            next_offset: all,
+            appended_bytes: all,
+            timestamp_ms_max: all,
+            recent_timestamp_ms_max: all,
+            recent_from_index: 0,
+        }
+    }
+
+    /// No record in the entries from `index` to this end has a larger timestamp.
+    pub fn timestamp_ms_max_since(&self, index: u64) -> u64 {
+        // A repair can move the start of the preceding segment.
+        if self.recent_from_index <= index { self.recent_timestamp_ms_max } else { self.timestamp_ms_max }
+    }
+}
+
+/// The largest timestamp of each partition in one segment. This is not a part of the fold, because nodes begin their
+/// segments at different entries.
+#[derive(Debug, Clone)]
+pub(crate) struct Timestamps {
+    first_index: u64,
+    largest_ms: BTreeMap<PartitionId, u64>,
+}
+
+impl Timestamps {
+    pub fn from_index(first_index: u64) -> Timestamps {
+        Timestamps { first_index, largest_ms: BTreeMap::new() }
+    }
+
+    /// Adds an entry with the partition of its [`Placement`].
+    pub fn note(&mut self, partition: PartitionId, payload: &[u8]) {
+        if partition != Placement::NONE.partition
+            && let Ok(append) = Append::inspect(payload)
+        {
+            let largest = self.largest_ms.entry(partition).or_default();
+            *largest = append.timestamp_ms_max.max(*largest);
+        }
+    }
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct OffsetTable {
+    pub topics: Arc<Topics>,
+    /// `None` if the table comes from a checkpoint alone, as after a snapshot or a repair.
+    pub preceding: Option<Arc<Timestamps>>,
+}
+
+impl OffsetTable {
+    pub fn of(topics: &Arc<Topics>) -> OffsetTable {
+        OffsetTable { topics: topics.clone(), preceding: None }
+    }
+
+    pub fn end(&self, partition: PartitionId) -> End {
+        let found = self.topics.partition(partition);
+        found.map_or_else(|| End::absent(partition, self.topics.next_id()), |found| self.row(found))
+    }
+
+    pub fn row(&self, partition: &PartitionState) -> End {
+        let &PartitionState { id, next_offset, appended_bytes, timestamp_ms_max, .. } = partition;
+        let recent = self.preceding.as_ref().map(|preceding| preceding.largest_ms.get(&id).copied().unwrap_or(0));
+        End {
+            next_offset,
+            appended_bytes,
+            timestamp_ms_max,
+            recent_timestamp_ms_max: recent.unwrap_or(timestamp_ms_max),
+            recent_from_index: self.recent_from_index(),
+        }
+    }
+
+    pub fn recent_from_index(&self) -> u64 {
+        self.preceding.as_ref().map_or(0, |preceding| preceding.first_index)
+    }
+}

@@ -1,0 +1,223 @@
+//! How far a leader lets the state grow.
+//!
+//! The limits follow the leader's memory, so the leader checks them before it proposes an entry. The fold never does:
+//! nodes with any memory compute the same state. Only growth is refused, so a leader with less memory keeps what exists.
+//! Newcomers are refused first, which leaves room for the producers and groups that were admitted.
+
+use crate::state::command::Command;
+use crate::state::groups::Groups;
+use crate::state::payload::Decoded;
+use crate::state::producers::PRODUCER_BYTES;
+use crate::state::refusal::{BadGroup, BadTopic, Refusal};
+use crate::state::state_machine::State;
+use crate::state::topics::TOPIC_PARTITIONS_MAX;
+use seedlog_runtime::memory::Budget;
+use std::ops::{AddAssign, SubAssign};
+
+/// A change of a group must fit into a message of 8 MiB.
+pub const GROUP_BYTES_MAX: usize = 8_000_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StateLimits {
+    /// The topic `default` and its partition do not count.
+    pub topics: usize,
+    pub partitions: usize,
+    /// For [`Producers::bytes`](crate::Producers::bytes).
+    pub producer_bytes: usize,
+    /// A producer can be forgotten when the sum of the time counts has grown by more than this since its last batch.
+    pub producer_idle_ms: u64,
+    pub groups: usize,
+    /// For [`Groups::bytes`].
+    pub group_bytes: usize,
+    pub extents: usize,
+}
+
+/// What entries add to the state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Growth {
+    topics: usize,
+    partitions: usize,
+    producer_bytes: usize,
+    groups: usize,
+    group_bytes: usize,
+}
+
+/// The part of a limit that new producers or new groups may fill.
+pub(crate) fn for_newcomers(bytes: usize) -> usize {
+    bytes / 4 * 3
+}
+
+impl StateLimits {
+    /// The limits of a node with this memory. docs/sizing.md has them in a table.
+    pub fn of(budget: Budget) -> StateLimits {
+        StateLimits {
+            topics: budget.per_gib(1000),
+            partitions: budget.per_gib(10_000),
+            producer_bytes: budget.for_state() / 64,
+            // 15 minutes, and the first time count after the batch, which may have begun before it.
+            producer_idle_ms: 15 * 60_000 + 61_000,
+            groups: budget.per_gib(2000),
+            group_bytes: budget.for_state() / 128,
+            extents: budget.per_gib(25_000),
+        }
+    }
+
+    /// The most bytes of one group.
+    pub fn one_group_bytes(&self) -> usize {
+        (self.group_bytes / 4).min(GROUP_BYTES_MAX)
+    }
+
+    /// Returns what an entry adds to `state`. `pending` is the growth of the entries that are proposed and not applied.
+    ///
+    /// # Errors
+    /// The limit that the entry would exceed.
+    pub fn admit(&self, state: &State, entry: &Decoded, pending: Growth) -> Result<Growth, Refusal> {
+        match entry {
+            Decoded::Records(append) => {
+                let Some(producer) = append.producer else { return Ok(Growth::default()) };
+                let bytes = state.producers.growth(producer.id, append.partition);
+                // The fold refuses any other batch of an unknown producer, and its answer is the more useful one.
+                if bytes == 0 || !(append.conditions.any_start || state.producers.contains(producer.id)) {
+                    return Ok(Growth::default());
+                }
+                self.admit_producer(state, producer.id, bytes, pending)
+            }
+            Decoded::Command(command) => self.admit_command(state, command, pending),
+            Decoded::Other => Ok(Growth::default()),
+        }
+    }
+
+    /// As [`StateLimits::admit`].
+    ///
+    /// # Errors
+    /// The limit that the command would exceed.
+    pub fn admit_command(&self, state: &State, command: &Command, pending: Growth) -> Result<Growth, Refusal> {
+        Ok(match command {
+            Command::CreateTopic { name, .. } if state.topics.find(name).is_some() => Growth::default(),
+            Command::CreateTopic { settings, .. } => {
+                if state.topics.created_topics() + pending.topics >= self.topics {
+                    return Err(BadTopic::TooManyTopics { max: self.topics }.into());
+                }
+                Growth { topics: 1, ..self.admit_partitions(state, 0, settings.partitions.unwrap_or(1), pending)? }
+            }
+            Command::SetTopic { topic, change } => match state.topics.get(*topic).zip(change.partitions) {
+                Some((topic, wanted)) => self.admit_partitions(state, topic.partitions.len(), wanted, pending)?,
+                None => Growth::default(),
+            },
+            Command::RegisterProducer { id } => self.admit_producer(state, *id, PRODUCER_BYTES, pending)?,
+            Command::Group { name, change } => match state.groups.needed_for(name, change) {
+                Some(bytes) => self.admit_group(&state.groups, name, bytes, pending)?,
+                None => Growth::default(),
+            },
+            // The leader keeps to the limit of extents when it plans a relocation.
+            Command::Relocate(_)
+            | Command::DeleteTopic { .. }
+            | Command::Trim(_)
+            | Command::ContinueAt { .. }
+            | Command::CountTime { .. }
+            | Command::RaiseLevel { .. }
+            | Command::ExpireGroups { .. }
+            | Command::ApplyRetention(_)
+            | Command::ForgetProducers { .. } => Growth::default(),
+            #[cfg(feature = "next_version")]
+            Command::Next => Growth::default(),
+        })
+    }
+
+    fn admit_partitions(
+        &self,
+        state: &State,
+        existing: usize,
+        wanted: u32,
+        pending: Growth,
+    ) -> Result<Growth, BadTopic> {
+        if wanted > TOPIC_PARTITIONS_MAX {
+            return Err(BadTopic::TooWide { wanted, max: TOPIC_PARTITIONS_MAX });
+        }
+        let partitions = (wanted as usize).saturating_sub(existing);
+        let all = state.topics.created_partitions() + pending.partitions + partitions;
+        if partitions > 0 && all > self.partitions {
+            return Err(BadTopic::TooManyPartitions { wanted: all as u64, max: self.partitions });
+        }
+        Ok(Growth { partitions, ..Growth::default() })
+    }
+
+    fn admit_producer(&self, state: &State, id: u64, bytes: usize, pending: Growth) -> Result<Growth, Refusal> {
+        let check = |used: usize, max: usize| match used + pending.producer_bytes + bytes {
+            bytes if bytes > max => Err(Refusal::ProducerLimit { bytes, max }),
+            _ => Ok(()),
+        };
+        if !state.producers.contains(id) {
+            // Idle producers keep no newcomer out: the leader forgets them at its next check.
+            check(state.producers.active_bytes(self.active_since_ms(state)), for_newcomers(self.producer_bytes))?;
+        }
+        check(state.producers.bytes(), self.producer_bytes)?;
+        Ok(Growth { producer_bytes: bytes, ..Growth::default() })
+    }
+
+    /// Checks that the group `name`, which need not exist, may have `bytes` beside its present offsets.
+    ///
+    /// # Errors
+    /// The limit that the group would exceed.
+    pub fn admit_group(&self, groups: &Groups, name: &str, bytes: usize, pending: Growth) -> Result<Growth, BadGroup> {
+        let size = groups.size_with(name, bytes);
+        let existing = groups.get(name);
+        let group_bytes = size.saturating_sub(existing.map_or(0, |group| group.reserved_bytes));
+        if group_bytes == 0 {
+            return Ok(Growth::default());
+        }
+        if existing.is_none() && groups.len() + pending.groups >= self.groups {
+            return Err(BadGroup::TooManyGroups { max: self.groups });
+        }
+        if size > self.one_group_bytes() {
+            return Err(BadGroup::TooLarge { bytes: size, max: self.one_group_bytes() });
+        }
+
+        let all = groups.bytes() + pending.group_bytes + group_bytes;
+        let max = if existing.is_some() { self.group_bytes } else { for_newcomers(self.group_bytes) };
+        if all > max {
+            return Err(BadGroup::AllTooLarge { bytes: all, max });
+        }
+        Ok(Growth { groups: existing.is_none().into(), group_bytes, ..Growth::default() })
+    }
+
+    /// The command that forgets the longest idle producers, if newcomers need their space. It frees a sixteenth of the
+    /// limit more, so that it is seldom needed.
+    pub fn forget_producers(&self, state: &State) -> Option<Command> {
+        let newcomers_max = for_newcomers(self.producer_bytes);
+        if state.producers.bytes() <= newcomers_max {
+            return None;
+        }
+        let before_ms =
+            state.producers.cutoff(newcomers_max - self.producer_bytes / 16, self.active_since_ms(state))?;
+        Some(Command::ForgetProducers { before_ms })
+    }
+
+    /// A producer that was active at this counted time or later may still retry a batch.
+    pub(crate) fn active_since_ms(&self, state: &State) -> u64 {
+        state.ages.counted_ms().saturating_sub(self.producer_idle_ms)
+    }
+}
+
+impl AddAssign for Growth {
+    fn add_assign(&mut self, other: Growth) {
+        self.topics += other.topics;
+        self.partitions += other.partitions;
+        self.producer_bytes += other.producer_bytes;
+        self.groups += other.groups;
+        self.group_bytes += other.group_bytes;
+    }
+}
+
+impl SubAssign for Growth {
+    fn sub_assign(&mut self, other: Growth) {
+        self.topics -= other.topics;
+        self.partitions -= other.partitions;
+        self.producer_bytes -= other.producer_bytes;
+        self.groups -= other.groups;
+        self.group_bytes -= other.group_bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,48 @@
+//! The sections of an encoded checkpoint.
+//!
+//! ```text
+//! | tag u16 | length of the body u32 | CRC-32C of the body u32 | body in postcard's encoding |   little endian
+//! ```
+//! postcard stores fields by position, so a section whose type changes gets a new tag. The other sections stay as they are.
+
+use crate::state::checked::crc32c;
+use crate::state::codec;
+use bytes::{Buf as _, BufMut as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Tag {
+    Head = 1,
+    Ages = 2,
+    Topics = 3,
+    Producers = 4,
+    Groups = 5,
+}
+
+pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {
+    let body = codec::encode(value);
+    out.put_u16_le(tag as u16);
+    out.put_u32_le(body.len().try_into().expect("the limits keep a section below 4 GiB"));
+    out.put_u32_le(crc32c(&body));
+    out.put_slice(&body);
+}
+
+/// Decodes the section at the start of `bytes`, and moves past it. `None` if it has another tag, or is damaged.
+pub(crate) fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], tag: Tag) -> Option<T> {
+    let found = bytes.try_get_u16_le().ok()?;
+    let length = bytes.try_get_u32_le().ok()? as usize;
+    let crc = bytes.try_get_u32_le().ok()?;
+    let body = bytes.split_off(..length)?;
+    (found == tag as u16 && crc == crc32c(body)).then(|| codec::decode(body))?
+}
+
+/// Corrects the checksums of all sections, so that changed bytes reach the decoder.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn correct_checksums(mut bytes: &mut [u8]) {
+    while let Some(header) = bytes.split_off_mut(..10)
+        && let Some(body) = bytes.split_off_mut(..(&header[2..]).get_u32_le() as usize)
+    {
+        header[6..].copy_from_slice(&crc32c(body).to_le_bytes());
+    }
+}

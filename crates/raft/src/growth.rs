@@ -1,0 +1,70 @@
+//! Keeps the state within the leader's [`StateLimits`], also while entries are proposed and not applied yet.
+
+use crate::error::ProduceError;
+use crate::monitor::Monitor;
+use crate::node::Node;
+use crate::pending_growth::Admitted;
+use seedlog_log::{Checkpoint, Decoded, Growth, Refusal, State, StateLimits};
+use seedlog_runtime::clock;
+
+impl Node {
+    /// `None` if the entry adds nothing to the state.
+    ///
+    /// # Errors
+    /// [`ProduceError::Refused`] names the limit that the entry would exceed.
+    pub(crate) async fn admit_growth(&self, entry: &Decoded) -> Result<Option<Admitted>, ProduceError> {
+        if matches!(entry, Decoded::Records(append) if append.producer.is_none()) {
+            return Ok(None);
+        }
+        match self.try_admit(entry) {
+            Ok(admitted) => Ok(admitted),
+            // Producers try again.
+            Err(refusal @ Refusal::ProducerLimit { .. }) => Err(refusal.into()),
+            Err(_) => Box::pin(self.admit_confirmed(entry)).await,
+        }
+    }
+
+    fn try_admit(&self, entry: &Decoded) -> Result<Option<Admitted>, Refusal> {
+        self.group.pending_growth.add(|pending| self.config().limits.admit(&self.applied().state, entry, pending))
+    }
+
+    /// Clients take any other refusal as final. So it must not come from an old state, or from pending entries, which
+    /// may add less than they were counted with.
+    async fn admit_confirmed(&self, entry: &Decoded) -> Result<Option<Admitted>, ProduceError> {
+        self.linearize().await.map_err(|_| ProduceError::NotLeader { leader: None })?;
+        let deadline = clock::now() + self.config().leader_wait_max;
+        let mut releases = self.group.pending_growth.releases();
+        loop {
+            let refusal = match self.try_admit(entry) {
+                Ok(admitted) => return Ok(admitted),
+                Err(refusal) => refusal,
+            };
+            self.config().limits.admit(&self.applied().state, entry, Growth::default())?;
+            if clock::timeout(deadline - clock::now(), releases.changed()).await.is_err() {
+                return Err(ProduceError::Busy { reason: format!("with the changes in progress, {refusal}") });
+            }
+        }
+    }
+}
+
+impl Monitor {
+    /// The limits that hold while this node leads.
+    pub fn limits(&self) -> &StateLimits {
+        &self.node.config().limits
+    }
+
+    /// The state after the last applied entry. The copy is cheap, and further entries do not wait for its holder.
+    pub fn state(&self) -> State {
+        self.node.applied().state.clone()
+    }
+
+    /// As [`Monitor::state`], with the id of that entry.
+    pub fn checkpoint(&self) -> Checkpoint {
+        self.node.applied().clone()
+    }
+
+    /// About the size of the next checkpoint on the disk.
+    pub fn checkpoint_bytes(&self) -> u64 {
+        self.node.log_store().reader().checkpoint_bytes()
+    }
+}

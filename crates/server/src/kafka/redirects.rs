@@ -1,0 +1,69 @@
+//! Sends the consumers of a backlog to followers, so that they do not fill the link on which the leader replicates.
+//!
+//! The leader names a preferred read replica in its response to a fetch (KIP-392). It does so only for libraries that
+//! return to the leader when the follower fails.
+
+use super::brokers::Brokers;
+use super::versions::Software;
+use crate::service::Service;
+use seedlog_log::{PartitionId, PartitionState};
+use seedlog_raft::broker_id;
+use seedlog_runtime::buggify;
+use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::memory::Charge;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The first version of Fetch with a preferred read replica.
+pub const REDIRECT_FROM_VERSION: i16 = 11;
+/// A consumer has a backlog if the partitions of its fetch are together so far behind.
+const BACKLOG_BYTES_MIN: u64 = 8 << 20;
+/// The client may ignore a redirect, or may not reach the follower. The leader then serves the partition for this time.
+const REDIRECT_EVERY: Duration = Duration::from_secs(60);
+/// The memory of a partition in [`Redirects::sent_at`].
+const REDIRECT_BYTES: usize = 48;
+
+/// The redirects of one connection.
+#[derive(Default)]
+pub struct Redirects {
+    /// The broker id. A connection keeps its follower, so that the client needs only one further connection.
+    follower: Option<i32>,
+    sent_at: BTreeMap<PartitionId, Instant>,
+    charge: Charge,
+}
+
+/// About the size of a partition's records from `offset` on.
+pub fn bytes_behind(partition: &PartitionState, offset: u64) -> u64 {
+    let records = partition.next_offset.saturating_sub(offset).min(partition.kept_records());
+    (u128::from(partition.kept_bytes) * u128::from(records) / u128::from(partition.kept_records().max(1))) as u64
+}
+
+impl Redirects {
+    /// The broker that should serve a fetch that is `behind_bytes` behind. `None` if this node serves it.
+    pub fn follower(&mut self, service: &Service, software: &Software, behind_bytes: u64) -> Option<i32> {
+        let is_due = behind_bytes >= BACKLOG_BYTES_MIN && software.returns_from_followers();
+        if !is_due && !buggify!("early_redirect") {
+            return None;
+        }
+        // Java's client ignores a replica that its metadata does not show as online.
+        let listed = Brokers::for_caller(service, true).listed;
+        let ready = service.monitor().ready_followers().into_iter().map(broker_id);
+        let usable: Vec<i32> = ready.filter(|id| listed.iter().any(|broker| broker.id == *id)).collect();
+        if !self.follower.is_some_and(|id| usable.contains(&id)) {
+            self.follower = service.next_redirect().checked_rem(usable.len()).map(|at| usable[at]);
+        }
+        self.sent_at.retain(|_, at| at.elapsed() < REDIRECT_EVERY);
+        self.charge = service.caller().account.charge(self.sent_at.len() * REDIRECT_BYTES);
+        self.follower
+    }
+
+    /// Notes a redirect. Returns false if the partition had one recently.
+    pub fn add(&mut self, partition: PartitionId) -> bool {
+        if self.sent_at.contains_key(&partition) {
+            return false;
+        }
+        self.sent_at.insert(partition, clock::now());
+        self.charge.set(self.sent_at.len() * REDIRECT_BYTES);
+        true
+    }
+}

@@ -1,0 +1,56 @@
+//! All nodes have the same state after the same entry, whether they have applied the whole log, restarted from a
+//! checkpoint, or installed a snapshot.
+
+use seedlog_log::{Checkpoint, EntryId, State};
+use std::collections::BTreeMap;
+
+/// The check remembers the states after so many entries.
+const STATES_MAX: usize = 64;
+
+#[derive(Default)]
+pub struct SameState {
+    /// The first node that was seen after an entry, and its state.
+    states: BTreeMap<Option<EntryId>, (u32, State)>,
+    /// By node: its entry at the last look.
+    seen: BTreeMap<u32, Option<EntryId>>,
+}
+
+impl SameState {
+    /// # Errors
+    /// A description of what is wrong.
+    pub fn see(&mut self, node: u32, Checkpoint { last, state, .. }: Checkpoint) -> Result<(), String> {
+        if self.seen.insert(node, last) == Some(last) {
+            return Ok(());
+        }
+        let Some((other_node, other)) = self.states.get(&last) else {
+            self.states.insert(last, (node, state));
+            if self.states.len() > STATES_MAX {
+                self.states.pop_first();
+            }
+            return Ok(());
+        };
+        let part = match () {
+            () if state == *other => return Ok(()),
+            () if state.topics != other.topics => "topics",
+            () if state.producers != other.producers => "producers",
+            () if state.groups != other.groups => "groups",
+            () => "counters",
+        };
+        Err(format!("after entry {}, node {node} has other {part} than node {other_node}", last.unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedlog_log::Command;
+
+    #[test]
+    fn canary_a_node_that_lacks_a_producer() {
+        let mut complete = Checkpoint::default();
+        complete.state.try_out(Command::RegisterProducer { id: 1 }).unwrap();
+        let mut check = SameState::default();
+        assert_eq!([1, 2].map(|node| check.see(node, complete.clone())), [Ok(()), Ok(())]);
+        assert!(check.see(3, Checkpoint::default()).is_err_and(|what| what.contains("other producers")));
+    }
+}

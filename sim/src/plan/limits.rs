@@ -1,0 +1,40 @@
+//! Tiny limits for the state of the log, so that a run of a few seconds reaches them.
+
+use rand::RngExt;
+use seedlog_runtime::rng::keyed;
+use serde::{Deserialize, Serialize};
+
+/// Each 0 stands for the limit of a real node, which no run reaches.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Limits {
+    pub producer_bytes: usize,
+    /// With `producer_bytes`: a producer may be forgotten after this counted time. With 0, also between two of its batches.
+    pub producer_idle_ms: u64,
+    /// A client fills the limits of the groups again and again. The plan must have no other clients with groups.
+    pub groups: usize,
+    /// Whether the limits leave room for exactly the topics and partitions of the plan.
+    pub exact_topics: bool,
+    pub extents: usize,
+}
+
+impl Limits {
+    /// The bytes of all groups, if their number is limited.
+    pub const GROUP_BYTES: usize = 4_000;
+
+    pub(super) fn draw(seed: u64) -> Limits {
+        let mut rng = keyed(seed, &["plan".into(), "limits".into()]);
+        let mut limits = Limits { exact_topics: rng.random_bool(0.3), ..Limits::default() };
+        if rng.random_bool(0.3) {
+            limits.producer_bytes = rng.random_range(500..1_500);
+            limits.producer_idle_ms = if rng.random_bool(0.6) { 0 } else { 4_000 };
+        }
+        if rng.random_bool(0.3) {
+            limits.groups = rng.random_range(5..=7);
+        }
+        if rng.random_bool(0.15) {
+            limits.extents = rng.random_range(4..=40);
+        }
+        limits
+    }
+}
