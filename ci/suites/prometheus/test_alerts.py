@@ -17,6 +17,8 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     cluster.seedlog("group", "seek", "idle", "--to=end", "--topic=default")
     prometheus.wait_for_alert("SeedlogGroupLagGrows", "idle")
 
+    fill_partitions(cluster, prometheus)
+
     third.kill()
     prometheus.wait_for_alert("SeedlogNodeDown", third)
 
@@ -32,6 +34,18 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     prometheus.wait_for_alert("SeedlogTailLost", second)
 
     assert prometheus.fired == {rule["name"] for rule in prometheus.rules()}
+
+
+def fill_partitions(cluster, prometheus) -> None:
+    query = "query?query=seedlog_limit_max%7Blimit=%22partitions%22%7D"
+    limit = int(prometheus.get(query)["result"][0]["value"][1])
+    topics = [f"wide-{number}" for number in range(limit // 1000)]
+    for topic in topics:
+        cluster.seedlog("topic", "create", topic, "--partitions=900")
+    prometheus.wait_for_alert("SeedlogLimitNear", "partitions")
+
+    for topic in topics:
+        cluster.seedlog("topic", "delete", topic, "--yes")
 
 
 def segments(node: Node) -> list[Path]:

@@ -1,0 +1,14 @@
+import pytest
+
+from fixtures import STABLE_LEADER, SeedlogCluster
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
+
+
+@pytest.fixture
+def single():
+    """A new cluster of one node, whose limits do not depend on the machine's memory."""
+    with SeedlogCluster(1, [STABLE_LEADER, "--memory=1GiB", "--scrub-rate=0"]) as cluster:
+        yield cluster

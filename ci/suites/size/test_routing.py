@@ -1,0 +1,63 @@
+"""librdkafka reads a backlog from the followers, and follows the leadership."""
+
+import contextlib
+
+from confluent_kafka import Producer
+
+from size.consumers import PATIENCE, assign, consumer, receive
+from size.operations import followers, make_leader, silent
+from size.partitions import DEFAULT, create_topics
+from size.records import batch, produce_all, produce_request
+from size.traffic import Traffic, wait_until_clients_leave, wait_until_clients_settle
+
+# The client must not leave a silent node merely because its request has timed out.
+LONG_TIMEOUT = {"socket.timeout.ms": 300_000}
+
+
+def test_the_followers_share_the_readers_of_a_backlog(cluster):
+    leader = cluster.wait_until_ready()
+    partitions = create_topics(leader, ["backlog"], 2)
+    records_each = 48
+    produce_all(leader, [produce_request(partitions, batch(bytes(250_000)))] * records_each)
+    consumed = Traffic(cluster.nodes, "consumed")
+
+    with contextlib.ExitStack() as stack:
+        readers = [stack.enter_context(consumer(cluster)) for _ in range(4)]
+        for reader in readers:
+            assign(reader, partitions)
+
+        for reader in readers:
+            messages = receive(reader, len(partitions) * records_each)
+            for partition in partitions:
+                offsets = [message.offset() for message in messages if message.partition() == partition.number]
+                assert offsets == list(range(records_each))
+
+    for follower in followers(cluster):
+        assert consumed.of(follower) > consumed.of(leader)
+
+
+def test_clients_do_not_depend_on_a_former_leader(cluster):
+    former = cluster.wait_until_ready()
+    producer = Producer(LONG_TIMEOUT | {"bootstrap.servers": cluster.brokers, "enable.idempotence": True})
+    sent = []
+
+    def round_trip() -> None:
+        values = [b"%d" % (len(sent) + number) for number in range(10)]
+        sent.extend(values)
+        for value in values:
+            producer.produce(DEFAULT.topic, value)
+
+        assert producer.flush(PATIENCE) == 0
+        assert [message.value() for message in receive(reader, len(values))] == values
+
+    with consumer(cluster, settings=LONG_TIMEOUT) as reader:
+        assign(reader, [DEFAULT])
+        round_trip()
+        wait_until_clients_settle(cluster)
+
+        make_leader(cluster, followers(cluster)[0])
+        wait_until_clients_leave(former, round_trip)
+        with silent(former):
+            round_trip()
+
+    assert cluster.seedlog("consume").splitlines() == sent
