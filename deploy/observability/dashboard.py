@@ -200,7 +200,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Topics, partitions and producers",
             "short",
-            "A cluster has at most 1,000 topics and 10,000 partitions. It forgets idle producers if they are too many.",
+            "Their limits follow the leader's memory. The leader forgets idle producers if new ones need the space.",
             {what: f"max(seedlog_{what}{{NODES}})" for what in ("topics", "partitions", "producers")},
         ),
         (
@@ -216,10 +216,10 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
             {"relocated": "max(rate(seedlog_relocated_bytes_total{NODES}[$__rate_interval]))"},
         ),
         (
-            "Extents",
-            "short",
-            "Stretches of relocated records. At 25,000, relocation ends and old records hold back disk space.",
-            {"extents": "max(seedlog_extents{NODES})"},
+            "Use of the limits",
+            "percentunit",
+            "Refusals begin at 100 %. `seedlog status` names the largest users, and more memory raises all limits.",
+            {"{{limit}}": "max by (limit) (seedlog_limit_used{NODES} / seedlog_limit_max{NODES})"},
         ),
     ],
     "Consumer groups": [

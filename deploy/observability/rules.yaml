@@ -113,6 +113,14 @@ groups:
           summary: A changed certificate or policy of {{ $labels.instance }} is broken; the node uses the old one
           runbook_url: docs/runbook.md#seedlogfilerejected
 
+      - alert: SeedlogLimitNear
+        # Any node can become the leader, so the one with the least memory counts.
+        expr: max without (instance, pod) (seedlog_limit_used / seedlog_limit_max) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster uses {{ $value | humanizePercentage }} of its limit for {{ $labels.limit }}
+          runbook_url: docs/runbook.md#seedloglimitnear
       - alert: SeedlogGroupLagGrows
         # A busy group always has some lag. The lag of a group that keeps up returns to its earlier minimum.
         expr: >-

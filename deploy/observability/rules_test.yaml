@@ -199,3 +199,19 @@ tests:
         eval_time: 70m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogGroupLagGrows"}' }
+
+  - name: the node with less memory (b) is near a limit
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_limit_used{instance="a", limit="topics"}', values: 799x5 800x5 }
+      - { series: 'seedlog_limit_used{instance="b", limit="topics"}', values: 799x5 800x5 }
+      - { series: 'seedlog_limit_max{instance="a", limit="topics"}', values: 4000x11 }
+      - { series: 'seedlog_limit_max{instance="b", limit="topics"}', values: 1000x11 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogLimitNear"}' }
