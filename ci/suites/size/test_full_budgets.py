@@ -89,11 +89,11 @@ def fill_groups(leader: Node, partitions: list[Partition]) -> dict[str, Offsets]
     grow_until_refused(leader, "group_bytes", add_group, InvalidCommitOffsetSizeError)
     wait_for_logged_refusal(leader, "group")
 
-    # The last quarter of the budget is for admitted groups that commit for further partitions.
+    # Admitted groups may commit for further partitions up to seven eighths of the budget.
     with pytest.raises(InvalidCommitOffsetSizeError):
         for name in growing:
             commit_all(leader, {name: dict.fromkeys(partitions[:500], 0)})
-    assert share_used(leader, "group_bytes") == pytest.approx(4 / 3, abs=0.02)
+    assert share_used(leader, "group_bytes") == pytest.approx(7 / 6, abs=0.02)
     return groups
 
 

@@ -18,14 +18,14 @@ SETTINGS = {"partition.assignment.strategy": "roundrobin", "heartbeat.interval.m
 
 
 class WideGroup(contextlib.ExitStack):
-    def __init__(self, cluster: SeedlogCluster):
+    def __init__(self, cluster: SeedlogCluster, settings=SETTINGS, partitions=1):
         super().__init__()
         [self.node] = cluster.nodes
-        self.partitions = create_topics(self.node, TOPICS, 1)
+        self.partitions = create_topics(self.node, TOPICS, partitions)
         self.refused = set()
         self.received = set()
 
-        self.members = [self.enter_context(consumer(cluster, "wide", SETTINGS)) for _ in range(MEMBERS)]
+        self.members = [self.enter_context(consumer(cluster, "wide", settings)) for _ in range(MEMBERS)]
         for member in self.members:
             member.subscribe(TOPICS)
 
@@ -78,3 +78,20 @@ def test_the_members_that_fit_keep_reading_while_others_are_refused():
             group.read_new_records()
 
         assert group.generation() == generation
+
+
+def test_admitted_members_survive_a_rebalance_in_which_their_subscriptions_grow():
+    sticky = SETTINGS | {"partition.assignment.strategy": "cooperative-sticky"}
+    with SeedlogCluster(1, [STABLE_LEADER, "--memory=256MiB"]) as cluster, WideGroup(cluster, sticky, 8) as group:
+        group.wait_for("each member has partitions or was refused", group.is_settled)
+        leaving, *staying = [member for member in group.members if member.assignment()]
+        for member in group.members:
+            if member not in staying:
+                member.unsubscribe()
+
+        def have_taken_over() -> bool:
+            owned = sum(len(member.assignment()) for member in staying)
+            return owned == len(group.partitions) and not leaving.assignment()
+
+        group.wait_for("the others have all partitions", lambda: have_taken_over() or group.refused & set(staying))
+        assert not group.refused & set(staying)

@@ -68,8 +68,7 @@ impl<R> Group<R> {
             ..GroupMember::default()
         };
         let is_restarted = is_new && member.instance_id.is_some();
-        let session =
-            Session { member, subscriptions, last_seen: context.now, joining: None, syncing: None, is_restarted };
+        let session = Session { is_restarted, ..Session::new(member, subscriptions, context.now) };
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, &request.protocol_type, context).map_err(refused)?;
         // The group adds the member at its second join, so a lost first response leaves no member without a client.
@@ -120,13 +119,16 @@ impl<R> Group<R> {
             return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
         }
         let forecast = self.forecast.with(session, protocol_type, context.topics);
-        let sessions = self.others(&session.member).chain([session]);
+        let sessions = || self.others(&session.member).chain([session]);
         let is_replacement = self.instance(session.member.instance_id.as_deref()).is_some();
-        let bytes = if is_replacement || self.stored.member(&session.member.id).is_some() {
-            let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
-            assignments + sessions.map(Session::stored_bytes).sum::<usize>()
+        let bytes = if !is_replacement && self.stored.member(&session.member.id).is_none() {
+            forecast.bytes(sessions(), protocol_type, context)
+        } else if self.is_rebalancing {
+            // All members wait for this one. If they do not fit together, `shrink` removes as few as it must.
+            session.stored_bytes()
         } else {
-            forecast.bytes(sessions, protocol_type, context)
+            let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
+            assignments + sessions().map(Session::stored_bytes).sum::<usize>()
         };
         context.check_size(bytes)?;
         self.forecast = forecast;

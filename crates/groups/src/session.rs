@@ -17,6 +17,8 @@ pub(crate) struct Session<R> {
     pub syncing: Option<R>,
     /// This static member has started again, and may keep its assignment.
     pub is_restarted: bool,
+    /// For a member that prefers a sticky strategy: its size without the partitions that it owns.
+    pub sticky_bytes: Option<usize>,
 }
 
 impl<R> Session<R> {
@@ -24,7 +26,22 @@ impl<R> Session<R> {
     pub fn of(stored: &GroupMember, now: Duration) -> Session<R> {
         let subscriptions = vec![Bytes::copy_from_slice(&stored.subscription); stored.protocols.len()];
         let member = GroupMember { subscription: Vec::new(), assignment: Vec::new(), ..stored.clone() };
-        Session { member, subscriptions, last_seen: now, joining: None, syncing: None, is_restarted: false }
+        Session::new(member, subscriptions, now)
+    }
+
+    pub fn new(member: GroupMember, subscriptions: Vec<Bytes>, now: Duration) -> Session<R> {
+        let is_sticky = member.protocols.first().is_some_and(|name| name.to_ascii_lowercase().contains("sticky"));
+        let sticky = subscriptions.first().filter(|_| is_sticky).and_then(|it| consumer::decode::<Subscription>(it));
+        let sticky_bytes = sticky.map(|it| member.bytes() + it.topics.iter().map(|name| name.len() + 6).sum::<usize>());
+        Session {
+            member,
+            subscriptions,
+            last_seen: now,
+            joining: None,
+            syncing: None,
+            is_restarted: false,
+            sticky_bytes,
+        }
     }
 
     /// A member cannot send heartbeats while its request waits.

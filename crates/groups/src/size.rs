@@ -10,8 +10,9 @@ use seedlog_log::{OFFSET_BYTES, TopicId, Topics};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The number of a partition in an assignment. Sticky strategies repeat it twice in the next subscription.
-const PARTITION_BYTES: usize = 12;
+/// What a topic beside its name, and a partition, take in an assignment.
+const TOPIC_BYTES: usize = 6;
+const PARTITION_BYTES: usize = 4;
 /// A group without members remembers its oversized assignments for this time.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
@@ -40,16 +41,30 @@ impl Forecast {
         protocol_type: &str,
         context: &Context<'_, R>,
     ) -> usize {
-        // An assignment names at most the topics of its subscription, unless the strategy adds data of its own.
-        let members: usize = sessions.map(|session| 2 * session.stored_bytes() + self.assignment_bytes).sum();
+        let mut expected = 0;
+        let mut present = 0;
+        let mut sticky_members = 0;
+        for session in sessions {
+            // An assignment names at most the topics of its subscription, unless the strategy adds data of its own.
+            expected += 2 * session.sticky_bytes.unwrap_or(session.stored_bytes()) + self.assignment_bytes;
+            present += session.stored_bytes() + session.member.bytes() + self.assignment_bytes;
+            sticky_members += usize::from(session.sticky_bytes.is_some());
+        }
 
         let stored = context.log.get(context.name);
-        let has_offset = |id| stored.is_some_and(|group| group.offsets.contains_key(id));
-        let subscribed =
-            self.topics.iter().filter_map(|id| context.topics.get(*id)).flat_map(|topic| &*topic.partitions);
-        let partitions: usize =
-            subscribed.map(|id| PARTITION_BYTES + if has_offset(id) { 0 } else { OFFSET_BYTES }).sum();
-        protocol_type.len() + members + partitions
+        let lacks_offset = |id: &&u32| stored.is_none_or(|group| !group.offsets.contains_key(id));
+        let mut offsets = 0;
+        for topic in self.topics.iter().filter_map(|id| context.topics.get(*id)) {
+            let partitions = topic.partitions.len();
+            expected += partitions * PARTITION_BYTES;
+            if sticky_members > 0 {
+                // Their next subscriptions repeat their assignments twice: as owned partitions, and as user data.
+                let names = partitions.min(sticky_members) * (topic.name.len() + TOPIC_BYTES);
+                expected += 2 * (names + partitions * PARTITION_BYTES);
+            }
+            offsets += topic.partitions.iter().filter(lacks_offset).count();
+        }
+        protocol_type.len() + expected.max(present) + offsets * OFFSET_BYTES
     }
 
     /// Notes that assignments of `bytes` for each member did not fit.

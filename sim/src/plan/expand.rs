@@ -186,6 +186,11 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         buggify.retain(|it| it.point != "tail_forgotten");
         buggify.push(Buggified { point: "tail_forgotten".to_owned(), per_mille: 500 });
     }
+    if keyed(seed, &["plan".into(), "small pieces".into()]).random_bool(0.5) {
+        // A run sends few checkpoints, so a rare point would seldom meet one.
+        buggify.retain(|it| it.point != "small_pieces");
+        buggify.push(Buggified { point: "small_pieces".to_owned(), per_mille: 1_000 });
+    }
     faults.sort_by_key(|planned| planned.at_ms);
     let mut last_power_seed = shape.random_bool(0.7).then(|| shape.random());
     if nodes > 1 && keyed(seed, &["plan".into(), SCATTERED.into()]).random_bool(0.08) {

@@ -98,7 +98,7 @@ impl Index {
 /// Reads all pages of the first `bytes` bytes. If one of them cannot be read, an access through a map would end the
 /// process with SIGBUS, and again after each restart.
 fn read_pages(file: &dyn File, bytes: u64) -> io::Result<()> {
-    let mut buffer = vec![0; READ_BYTES.min(bytes as usize)];
+    let mut buffer = vec![0; READ_BYTES];
     let mut position = 0;
     while position < bytes {
         match file.read_at(&mut buffer, position)? {

@@ -5,7 +5,7 @@
 //! Newcomers are refused first, which leaves room for the producers and groups that were admitted.
 
 use crate::state::command::Command;
-use crate::state::groups::Groups;
+use crate::state::groups::{GroupChange, Groups};
 use crate::state::payload::Decoded;
 use crate::state::producers::PRODUCER_BYTES;
 use crate::state::refusal::{BadGroup, BadTopic, Refusal};
@@ -106,6 +106,10 @@ impl StateLimits {
             },
             Command::RegisterProducer { id } => self.admit_producer(state, *id, PRODUCER_BYTES, pending)?,
             Command::Group { name, change } => match state.groups.needed_for(name, change) {
+                // A group without members reserves nothing for them, so offsets leave an eighth for their return.
+                Some(bytes) if matches!(change, GroupChange::CommitOffsets { .. }) => {
+                    self.admit_group_within(self.group_bytes / 8 * 7, &state.groups, name, bytes, pending)?
+                }
                 Some(bytes) => self.admit_group(&state.groups, name, bytes, pending)?,
                 None => Growth::default(),
             },
@@ -160,6 +164,18 @@ impl StateLimits {
     /// # Errors
     /// The limit that the group would exceed.
     pub fn admit_group(&self, groups: &Groups, name: &str, bytes: usize, pending: Growth) -> Result<Growth, BadGroup> {
+        self.admit_group_within(self.group_bytes, groups, name, bytes, pending)
+    }
+
+    /// `all_max` is the limit for all groups if this one exists.
+    fn admit_group_within(
+        &self,
+        all_max: usize,
+        groups: &Groups,
+        name: &str,
+        bytes: usize,
+        pending: Growth,
+    ) -> Result<Growth, BadGroup> {
         let size = groups.size_with(name, bytes);
         let existing = groups.get(name);
         let group_bytes = size.saturating_sub(existing.map_or(0, |group| group.reserved_bytes));
@@ -174,7 +190,7 @@ impl StateLimits {
         }
 
         let all = groups.bytes() + pending.group_bytes + group_bytes;
-        let max = if existing.is_some() { self.group_bytes } else { for_newcomers(self.group_bytes) };
+        let max = if existing.is_some() { all_max } else { for_newcomers(self.group_bytes) };
         if all > max {
             return Err(BadGroup::AllTooLarge { bytes: all, max });
         }

@@ -1,7 +1,7 @@
 //! Helpers for all tests here: a small log on a simulated disk.
 
 use bytes::Bytes;
-use seedlog_log::{Append, Command, Config, Entry, EntryId, Kind, OpenError, Opened, open};
+use seedlog_log::{Append, Checkpoint, Command, Config, Entry, EntryId, Kind, OpenError, Opened, atomic_file, open};
 use seedlog_runtime::disk::sim::{CrashAt, Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use std::path::{Path, PathBuf};
@@ -91,4 +91,12 @@ pub fn stores(disk: &SimDisk) -> Vec<PathBuf> {
 pub fn position_of(disk: &SimDisk, path: &Path, needle: &str) -> u64 {
     let bytes = disk.cached_bytes(path).unwrap();
     bytes.windows(needle.len()).position(|window| window == needle.as_bytes()).unwrap() as u64
+}
+
+/// The checkpoint in the `.state` file of a log with one partition. A file that was computed again has the same
+/// checkpoint, but its offset table lacks the timestamps of the preceding segment.
+pub fn checkpoint_in(state: &[u8]) -> Checkpoint {
+    const HEADER_AND_TABLE_BYTES: usize = 92;
+    atomic_file::decode(None, state).unwrap();
+    Checkpoint::decode(&state[HEADER_AND_TABLE_BYTES..]).unwrap()
 }

@@ -1,6 +1,6 @@
 //! Tests of a start: one test for each state in which it can find the files.
 
-use crate::common::{append, dir, entry, position_of, records, reopen, stores, tiny, trim, values};
+use crate::common::{append, checkpoint_in, dir, entry, position_of, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
     Command, Config, DataDir, EntryId, FeatureLevel, Identity, Kind, OpenError, Opened, PurgedFiles, ReadError,
     atomic_file, verify, verify_data_dir,
@@ -237,7 +237,7 @@ fn a_lost_state_is_computed_again_also_where_nothing_else_is_checked_at_start() 
         disk.remove(&state).unwrap();
         let opened = reopen(&disk, &unchecked).unwrap_or_else(|error| panic!("{}: {error}", state.display()));
         assert_eq!(values(&opened), given);
-        assert_eq!(disk.cached_bytes(&state), bytes);
+        assert_eq!(checkpoint_in(&disk.cached_bytes(&state).unwrap()), checkpoint_in(&bytes.unwrap()));
     }
 }
 
@@ -392,7 +392,7 @@ fn a_damaged_state_is_computed_again_wherever_the_damage_is() {
             let rewritten = &opened.recovered.rewritten_states;
             assert_eq!(rewritten.iter().map(|(path, _)| path.as_path()).collect::<Vec<_>>(), [state]);
             assert_eq!(values(&opened), kept);
-            assert_eq!(disk.durable_bytes(state).as_deref(), Some(bytes));
+            assert_eq!(checkpoint_in(&disk.durable_bytes(state).unwrap()), checkpoint_in(bytes));
             drop(opened);
             disk.crash_process();
         };

@@ -3,7 +3,7 @@
 // The tests change files behind the log's back, and read while another thread writes.
 #![allow(clippy::disallowed_methods)]
 
-use crate::common::{append, entry, records, tiny, values};
+use crate::common::{append, checkpoint_in, entry, records, tiny, values};
 use crate::test_disk::TestDisk;
 use seedlog_log::{Command, Config, Examined, Kind, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode};
@@ -140,7 +140,12 @@ fn a_state_that_is_damaged_in_use_is_computed_from_the_segment_before() {
         }
     }
     assert_eq!(repaired, 2);
-    assert!(states.iter().zip(sound).all(|(state, sound)| std::fs::read(state).unwrap() == sound));
+    assert!(
+        states
+            .iter()
+            .zip(sound)
+            .all(|(state, sound)| checkpoint_in(&std::fs::read(state).unwrap()) == checkpoint_in(&sound))
+    );
 }
 
 #[test]

@@ -49,9 +49,13 @@ impl<'a> Round<'a> {
         let (node_id, address) = self.peer();
         let mut received = ReceivedPieces::default();
         loop {
+            let asked = received.position();
             let piece = wire::intact(response.checkpoint, response.checkpoint_crc).map_err(|bad| bad.to_string())?;
             if let Some(whole) = received.add(&piece).map_err(|bad| bad.to_string())? {
                 return blocking(move || Checkpoint::decode(&whole)).await.map_err(|bad| bad.to_string());
+            }
+            if received.position() <= asked {
+                return Err(format!("the response is not the piece of the checkpoint at byte {asked}"));
             }
             let next = EntryQuery { checkpoint_position: received.position(), ..self.query.clone() };
             response = self.peers.entries(node_id, address, &next).await.map_err(|status| status_reason(&status))?;

@@ -152,7 +152,7 @@ fn redirect(
     let behind_bytes = cursors.iter().flatten().map(behind).fold(0, u64::saturating_add);
     let Some(follower) = redirects.follower(&handler.service, software, behind_bytes) else { return };
     for cursor in cursors.iter_mut().flatten() {
-        if behind(cursor) > 0 && redirects.add(cursor.partition.id()) {
+        if behind(cursor) > 0 && redirects.add(cursor.partition.id(), cursor.next) {
             cursor.redirect = Some(follower);
         }
     }

@@ -18,18 +18,26 @@ use std::time::Duration;
 pub const REDIRECT_FROM_VERSION: i16 = 11;
 /// A consumer has a backlog if the partitions of its fetch are together so far behind.
 const BACKLOG_BYTES_MIN: u64 = 8 << 20;
-/// The client may ignore a redirect, or may not reach the follower. The leader then serves the partition for this time.
+/// A partition of a connection gets at most one redirect in this time.
 const REDIRECT_EVERY: Duration = Duration::from_secs(60);
-/// The memory of a partition in [`Redirects::sent_at`].
-const REDIRECT_BYTES: usize = 48;
+/// A client that returns without a record may not reach the followers. It gets no further redirect for this time.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(900);
+/// The memory of a partition in [`Redirects::sent`].
+const REDIRECT_BYTES: usize = 64;
 
 /// The redirects of one connection.
 #[derive(Default)]
 pub struct Redirects {
     /// The broker id. A connection keeps its follower, so that the client needs only one further connection.
     follower: Option<i32>,
-    sent_at: BTreeMap<PartitionId, Instant>,
+    sent: BTreeMap<PartitionId, Sent>,
+    failed_at: Option<Instant>,
     charge: Charge,
+}
+
+struct Sent {
+    at: Instant,
+    offset: u64,
 }
 
 /// About the size of a partition's records from `offset` on.
@@ -52,18 +60,23 @@ impl Redirects {
         if !self.follower.is_some_and(|id| usable.contains(&id)) {
             self.follower = service.next_redirect().checked_rem(usable.len()).map(|at| usable[at]);
         }
-        self.sent_at.retain(|_, at| at.elapsed() < REDIRECT_EVERY);
-        self.charge = service.caller().account.charge(self.sent_at.len() * REDIRECT_BYTES);
+        self.sent.retain(|_, sent| sent.at.elapsed() < PAUSE_AFTER_FAILURE);
+        self.charge = service.caller().account.charge(self.sent.len() * REDIRECT_BYTES);
         self.follower
     }
 
-    /// Notes a redirect. Returns false if the partition had one recently.
-    pub fn add(&mut self, partition: PartitionId) -> bool {
-        if self.sent_at.contains_key(&partition) {
+    /// Notes the redirect of a fetch at `offset`. Returns false if this node must serve the partition instead.
+    pub fn add(&mut self, partition: PartitionId, offset: u64) -> bool {
+        let earlier = self.sent.get(&partition);
+        if earlier.is_some_and(|sent| sent.offset == offset) {
+            self.failed_at = Some(clock::now());
+        }
+        let has_failed = self.failed_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_FAILURE);
+        if has_failed || earlier.is_some_and(|sent| sent.at.elapsed() < REDIRECT_EVERY) {
             return false;
         }
-        self.sent_at.insert(partition, clock::now());
-        self.charge.set(self.sent_at.len() * REDIRECT_BYTES);
+        self.sent.insert(partition, Sent { at: clock::now(), offset });
+        self.charge.set(self.sent.len() * REDIRECT_BYTES);
         true
     }
 }

@@ -93,9 +93,9 @@ impl Crowd {
         for filler in 0..FILLERS {
             self.commit_as(filler, 0).await?;
         }
-        // Each of these nearly reaches the limit for one group. A binary search then finds what is left.
+        // Three groups take most of the space. A binary search then finds what is left.
         for filler in 0..3 {
-            self.commit_as(filler, 840).await?;
+            self.commit_as(filler, 740).await?;
         }
         let mut bytes = 0;
         for step in [1024, 512, 256, 128, 64, 32, 16, 8] {

@@ -103,7 +103,8 @@ fn new_groups_are_refused_first() {
     let mut refusal =
         |partitions| (0..).find_map(|it: u32| leader.commit(&it.to_string(), Committer::NonMember, partitions).err());
     assert!(matches!(refusal(40), Some(Refusal::Group(BadGroup::AllTooLarge { max: 6000, .. }))));
-    assert!(matches!(refusal(100), Some(Refusal::Group(BadGroup::AllTooLarge { max: 8000, .. }))));
+    assert!(matches!(refusal(100), Some(Refusal::Group(BadGroup::AllTooLarge { max: 7000, .. }))));
+    assert!(LIMITS.admit_group(&leader.state.groups, "3", 1100, Growth::default()).is_ok(), "members can return");
     assert!(crate::state::codec::encode(&leader.state.groups).len() <= leader.state.groups.bytes());
 
     leader.limits.groups = 7;

@@ -42,7 +42,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 55] = [
+const WITH_A_LOG: [(&str, &str); 58] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
@@ -60,6 +60,9 @@ const WITH_A_LOG: [(&str, &str); 55] = [
     ("seedlog_held_back_bytes", "gauge"),
     ("seedlog_relocated_bytes", "counter"),
     ("seedlog_extents", "gauge"),
+    ("seedlog_limit_used", "gauge"),
+    ("seedlog_limit_max", "gauge"),
+    ("seedlog_checkpoint_bytes", "gauge"),
     ("seedlog_topic_partitions", "gauge"),
     ("seedlog_topic_kept_records", "gauge"),
     ("seedlog_topic_kept_bytes", "gauge"),
