@@ -1,7 +1,7 @@
-//! Producers that the log has forgotten, because others have filled its table.
+//! Which producers the log remembers. It forgets one only after 15 idle minutes, so the simulation tests that case.
 
 use crate::node::{Node, must, text};
-use seedlog_client::{ApiError, Cluster, Error, Producer, ProducerOptions, Record, Resume, TopicChange};
+use seedlog_client::{Cluster, Error, Producer, ProducerOptions, Record, Resume, TopicChange};
 
 const PARTITIONS: u32 = 1000;
 
@@ -10,7 +10,7 @@ async fn write(producer: &Producer, value: &'static str) -> Result<u64, Error> {
 }
 
 #[test]
-fn a_forgotten_producer_goes_on_only_if_none_of_its_records_is_in_doubt() {
+fn wide_producers_do_not_displace_an_active_one() {
     let (node, dir) = (Node::start_with(&[]), tempfile::tempdir().unwrap());
     let file = dir.path().join("lines");
     let import = |lines: &str| {
@@ -29,7 +29,6 @@ fn a_forgotten_producer_goes_on_only_if_none_of_its_records_is_in_doubt() {
 
         let wide = cluster.topic("wide");
         wide.create_topic(TopicChange { partitions: Some(PARTITIONS), ..TopicChange::default() }).await.unwrap();
-        // Each producer takes 128 bytes for each partition, and the table has 3 MB.
         for _ in 0..24 {
             let other = wide.producer(ProducerOptions::default());
             for partition in 0..PARTITIONS {
@@ -37,7 +36,7 @@ fn a_forgotten_producer_goes_on_only_if_none_of_its_records_is_in_doubt() {
             }
             other.close().await.unwrap();
         }
-        assert_eq!(write(&resuming(), "c").await, Err(Error::Server(ApiError::ProducerForgotten { id })));
+        assert_eq!(write(&resuming(), "c").await, Ok(2), "the repeated record is recognized");
         assert_eq!(write(&plain, "d").await, Ok(3));
     });
     import("a\ne\n");
