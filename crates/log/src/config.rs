@@ -68,7 +68,7 @@ impl Default for Config {
             prewrite_bytes: 256 << 10,
             start_check_bytes_max: 128 << 20,
             memory_bytes: u64::MAX,
-            open_segments_max: 64,
+            open_segments_max: 1024,
             create: true,
             salt: 0,
             owner: Identity::default(),

@@ -260,7 +260,7 @@ impl Segments {
     pub fn if_open(&self, segment: &SegmentInfo) -> Option<Arc<Segment>> {
         let mut open = self.open();
         let same = |(it, _): &(SegmentInfo, _)| (it.first_index, it.version) == (segment.first_index, segment.version);
-        let at = open.iter().position(same)?;
+        let at = open.iter().rposition(same)?;
         open[at..].rotate_left(1);
         open.last().map(|(_, segment)| segment.clone())
     }

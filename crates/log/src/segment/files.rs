@@ -115,8 +115,10 @@ pub(crate) fn write_state_body(disk: &dyn Disk, dir: &Path, first_index: u64, bo
 pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<Timestamps>>) -> Vec<u8> {
     let checkpoint = state.encode();
     let table = OffsetTable { topics: state.state.topics.clone(), preceding };
-    let mut body = offset_table::encode(&table, state.next_index(), &checkpoint);
-    body.extend_from_slice(&checkpoint);
+    let table = offset_table::encode(&table, state.next_index(), &checkpoint);
+    // The checkpoint's buffer is reused, because new memory costs more than the move.
+    let mut body = Vec::from(checkpoint);
+    body.splice(..0, table);
     body
 }
 

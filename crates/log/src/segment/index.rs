@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 pub(crate) const ROW_BYTES: usize = 16;
 
-/// A multiple of the page size on every platform.
+/// The kernel loads a larger page as a whole, too, if a read asks for a part of it.
+const PAGE_BYTES: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,9 +76,7 @@ impl Index {
 
     /// The partition of [`Index::get`]. A search reads this for each row that it skips.
     pub fn partition(&self, row: u32) -> PartitionId {
-        let mut bytes = [0; 4];
-        self.map.read(row as usize * ROW_BYTES + 4, &mut bytes);
-        PartitionId::from_le_bytes(bytes)
+        self.map.read_u32(row as usize * ROW_BYTES + 4)
     }
 
     /// # Panics
@@ -98,7 +97,7 @@ impl Index {
 /// Reads all pages of the first `bytes` bytes. If one of them cannot be read, an access through a map would end the
 /// process with SIGBUS, and again after each restart.
 fn read_pages(file: &dyn File, bytes: u64) -> io::Result<()> {
-    let mut buffer = vec![0; READ_BYTES];
+    let mut buffer = vec![0; READ_BYTES.min((bytes as usize).next_multiple_of(PAGE_BYTES))];
     let mut position = 0;
     while position < bytes {
         match file.read_at(&mut buffer, position)? {

@@ -9,6 +9,11 @@ pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("postcard encodes all types of the state")
 }
 
+/// As [`encode`], at the end of `out`.
+pub(crate) fn append(out: &mut Vec<u8>, value: &impl Serialize) {
+    *out = postcard::to_extend(value, std::mem::take(out)).expect("postcard encodes all types of the state");
+}
+
 /// `None` unless `bytes` are exactly what [`encode`] writes for the value.
 pub(crate) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     decode_start(bytes).filter(|(_, rest)| rest.is_empty()).map(|(value, _)| value)

@@ -11,6 +11,8 @@ use bytes::{Buf as _, BufMut as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+const HEADER_BYTES: usize = 10;
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Tag {
     Head = 1,
@@ -21,11 +23,14 @@ pub(crate) enum Tag {
 }
 
 pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {
-    let body = codec::encode(value);
-    out.put_u16_le(tag as u16);
-    out.put_u32_le(body.len().try_into().expect("the limits keep a section below 4 GiB"));
-    out.put_u32_le(crc32c(&body));
-    out.put_slice(&body);
+    let start = out.len();
+    out.put_bytes(0, HEADER_BYTES);
+    codec::append(out, value);
+
+    let (mut header, body) = out[start..].split_at_mut(HEADER_BYTES);
+    header.put_u16_le(tag as u16);
+    header.put_u32_le(body.len().try_into().expect("the limits keep a section below 4 GiB"));
+    header.put_u32_le(crc32c(body));
 }
 
 /// Decodes the section at the start of `bytes`, and moves past it. `None` if it has another tag, or is damaged.
@@ -40,7 +45,7 @@ pub(crate) fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], tag: Tag)
 /// Corrects the checksums of all sections, so that changed bytes reach the decoder.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn correct_checksums(mut bytes: &mut [u8]) {
-    while let Some(header) = bytes.split_off_mut(..10)
+    while let Some(header) = bytes.split_off_mut(..HEADER_BYTES)
         && let Some(body) = bytes.split_off_mut(..(&header[2..]).get_u32_le() as usize)
     {
         header[6..].copy_from_slice(&crc32c(body).to_le_bytes());

@@ -1,25 +1,13 @@
 //! A log whose checkpoints are large: offset tables with several blocks, growing segments, and deferred writes.
 
-use crate::common::{append, dir, entry, reopen, stores, tiny, values};
-use bytes::Bytes;
+use crate::common::{append, dir, reopen, stores, tiny, values};
+use crate::partitions::{config, write};
 use seedlog_log::{Append, Command, Config, Kind, Opened, TopicChange, verify};
 use seedlog_records::{Batch, Builder, Compression};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use std::path::PathBuf;
 
 const PARTITIONS: u32 = 200;
-
-/// Each segment has ten entries, and a start checks only the last two.
-fn config() -> Config {
-    Config { segment_bytes_max: 1 << 20, index_rows_max: 10, start_check_bytes_max: 0, ..tiny() }
-}
-
-fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
-    let index = log.reader.next_index();
-    log.writer.write(&[entry(1, index, kind, payload)]).unwrap();
-    log.writer.sync().unwrap();
-    log.writer.set_committed(index);
-}
 
 /// Entry 0 creates the partitions 1 to [`PARTITIONS`].
 fn wide_log(disk: &SimDisk, config: &Config) -> Opened {

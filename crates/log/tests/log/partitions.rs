@@ -12,11 +12,11 @@ const EXTENTS_MAX: usize = 25_000;
 const LAST: u64 = 60;
 
 /// Each segment has ten entries, and a start checks only the last two.
-fn config() -> Config {
+pub fn config() -> Config {
     Config { segment_bytes_max: 1 << 20, index_rows_max: 10, start_check_bytes_max: 0, ..tiny() }
 }
 
-fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
+pub fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
     let index = log.reader.next_index();
     log.writer.write(&[entry(1, index, kind, payload)]).unwrap();
     log.writer.sync().unwrap();

@@ -180,6 +180,12 @@ pub trait Map: Send + Sync + 'static {
     /// # Panics
     /// If the range is not inside the map, which is a bug of the caller.
     fn read(&self, position: usize, buf: &mut [u8]);
+    /// As [`Map::read`], for one little-endian number.
+    fn read_u32(&self, position: usize) -> u32 {
+        let mut bytes = [0; 4];
+        self.read(position, &mut bytes);
+        u32::from_le_bytes(bytes)
+    }
     /// # Panics
     /// If the range is not inside the map, which is a bug of the caller.
     fn write(&self, position: usize, bytes: &[u8]);

@@ -350,6 +350,12 @@ impl Map for RealMap {
         }
     }
 
+    fn read_u32(&self, position: usize) -> u32 {
+        let cells = self.cells(position, 4);
+        let byte = |at: usize| cells[at].load(Ordering::Relaxed);
+        u32::from_le_bytes([byte(0), byte(1), byte(2), byte(3)])
+    }
+
     fn write(&self, position: usize, bytes: &[u8]) {
         for (byte, cell) in bytes.iter().zip(self.cells(position, bytes.len())) {
             cell.store(*byte, Ordering::Relaxed);
