@@ -224,7 +224,8 @@ impl Node {
     async fn reserve_memory(&self, draft: &Draft) -> Result<OwnedSemaphorePermit, ProduceError> {
         self.check_level(draft.admission().level)?;
         // The other nodes could never get a larger entry.
-        let (bytes, max) = (draft.payload.len(), payload_bytes_max());
+        let bytes = draft.payload.len();
+        let max = payload_bytes_max();
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }

@@ -35,13 +35,17 @@ pub struct Describe {
 pub async fn list(connection: Connection, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&connection).await?;
     let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
+    if format == Output::Json {
+        return output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), "");
+    }
+
     let row = |group: &Group| {
         let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
         let (members, lag) = (group.members.len().to_string(), lag(group).to_string());
         [group.name.clone(), state(group).to_owned(), members, lag, topics.join(",")]
     };
     let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], groups.iter().map(row));
-    output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), &rows)
+    output::result(format, &(), &rows)
 }
 
 pub async fn describe(args: Describe, format: Output) -> Exit {

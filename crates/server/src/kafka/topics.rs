@@ -4,6 +4,7 @@ use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::{Identified, identify, uuid};
+use futures_util::future::join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
 use seedlog_auth::Action;
@@ -16,6 +17,9 @@ use seedlog_kafka::{ErrorCode, NO_UUID};
 use seedlog_log::TopicChange;
 use seedlog_raft::Topic;
 use std::collections::BTreeSet;
+
+/// Concurrent trims share their syncs and their purge.
+const TRIMS_IN_FLIGHT_MAX: usize = 32;
 
 /// Makes the change that `change` returns for the topic.
 pub async fn set(
@@ -74,19 +78,28 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
 }
 
 pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let mut response = DeleteRecordsResponse::default();
-    for ByTopic { name, partitions: points } in request.topics {
-        let mut partitions = Vec::new();
-        for TrimPoint { partition, offset } in points {
-            let (low_watermark, error) = match trim(handler, &name, partition, offset).await {
-                Ok(first) => (first.cast_signed(), ErrorCode::NONE),
-                Err(error) => (-1, handler.code(error)),
-            };
-            partitions.push(TrimmedPartition { partition, low_watermark, error });
-        }
-        response.topics.push(ByTopic { name, partitions });
+    let named = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|point| (&topic.name, point)));
+    let points: Vec<_> = named.collect();
+    // The trims share this confirmation, and each of them reports its failure.
+    let _ = handler.confirm().await;
+    let mut results = Vec::new();
+    for points in points.chunks(TRIMS_IN_FLIGHT_MAX) {
+        results.extend(join_all(points.iter().map(|(name, point)| trimmed(handler, name, point))).await);
     }
-    response
+
+    let mut results = results.into_iter();
+    let topics = request.topics.into_iter().map(|ByTopic { name, partitions }| ByTopic {
+        name,
+        partitions: results.by_ref().take(partitions.len()).collect(),
+    });
+    DeleteRecordsResponse { topics: topics.collect(), ..DeleteRecordsResponse::default() }
+}
+
+async fn trimmed(handler: &Handler, name: &str, &TrimPoint { partition, offset }: &TrimPoint) -> TrimmedPartition {
+    match trim(handler, name, partition, offset).await {
+        Ok(first) => TrimmedPartition { partition, low_watermark: first.cast_signed(), error: ErrorCode::NONE },
+        Err(error) => TrimmedPartition { partition, low_watermark: -1, error: handler.code(error) },
+    }
 }
 
 async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result<u64, KafkaError> {
