@@ -10,7 +10,7 @@ from kafka.errors import CoordinatorNotAvailableError, InvalidCommitOffsetSizeEr
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, until
 from fixtures.background import repeating
 from size.commits import assert_committed, commit_all
-from size.consumers import PATIENCE
+from size.consumers import PATIENCE, consumer, receive
 from size.operations import followers, lose_disk, make_leader, restart
 from size.partitions import DEFAULT, Offsets, Partition, chunks, create_topics, list_offsets, trim
 from size.probes import anonymous_bytes, metric, share_used, state_files
@@ -156,6 +156,13 @@ def test_whatever_was_admitted_keeps_working_within_the_memory():
         leader = cluster.wait_until_ready()
         admitted = Admitted(cluster, leader)
         admitted.assert_all_work(leader)
+
+        # An admitted group without members has room for a returning one.
+        produce(leader, [DEFAULT], batch(b"x"))
+        with consumer(cluster, "growing-0") as member:
+            member.subscribe([DEFAULT.topic])
+            receive(member, 1)
+            member.commit(asynchronous=False)
 
         purge(cluster, leader, admitted.partitions)
         admitted.assert_all_work(restart(cluster))

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.nightly
 
 OTHER_LIBRARIES = ["kafka-python", "aiokafka", "java", *DRIVERS]
 STAY_WITH_LEADER = {
+    "sarama": "gets no redirect, because it can take two minutes to return from a silent follower",
     "aiokafka": "ignores redirects unless it has a rack",
     "franz-go": "gets no redirect, because it would not return from a failed follower",
     "kafkajs": "gets no redirect, because it would not return from a failed follower",

@@ -15,10 +15,10 @@ const SOFTWARE_FROM_VERSION: i16 = 3;
 pub struct Software(Option<String>);
 
 impl Software {
-    /// Whether the library is known to return to the leader when its preferred read replica fails. franz-go and KafkaJS,
-    /// for example, keep trying a dead follower for minutes.
+    /// Whether the library is known to return to the leader when its preferred read replica fails. franz-go, KafkaJS
+    /// and Sarama, for example, can keep trying a dead follower for minutes.
     pub fn returns_from_followers(&self) -> bool {
-        let known = ["rdkafka", "confluent-kafka", "apache-kafka-java", "sarama"];
+        let known = ["rdkafka", "confluent-kafka", "apache-kafka-java"];
         self.0.as_ref().is_some_and(|software| known.iter().any(|name| software.contains(name)))
     }
 }
