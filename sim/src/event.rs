@@ -23,6 +23,12 @@ pub enum Kind {
     Start,
     /// A disk operation.
     Disk,
+    /// A node purges entries, or removes or repairs a segment.
+    Storage,
+    /// A node writes a log line, or becomes the leader.
+    Log,
+    /// The effect of a committed entry.
+    Commit,
     /// A produce call.
     Call,
     /// The acknowledgement of a produce call.
@@ -36,11 +42,14 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Kind; 10] = [
+    pub const ALL: [Kind; 13] = [
         Kind::Fault,
         Kind::Crash,
         Kind::Start,
         Kind::Disk,
+        Kind::Storage,
+        Kind::Log,
+        Kind::Commit,
         Kind::Call,
         Kind::Ack,
         Kind::Failure,
@@ -55,6 +64,9 @@ impl Kind {
             Kind::Crash => "crash",
             Kind::Start => "start",
             Kind::Disk => "disk",
+            Kind::Storage => "storage",
+            Kind::Log => "log",
+            Kind::Commit => "commit",
             Kind::Call => "call",
             Kind::Ack => "ack",
             Kind::Failure => "failure",
@@ -93,6 +105,7 @@ pub fn meaning(line: &str) -> Option<(Subject, Kind)> {
             Some((Subject::World, kind))
         }
         "trim" | "retention" | "topic" => Some((Subject::World, Kind::Admin)),
+        "entry" => Some((Subject::World, Kind::Commit)),
         "reader:" => Some((Subject::World, Kind::Read)),
         "complaint" => Some((Subject::World, Kind::Complaint)),
         _ => None,
@@ -104,6 +117,8 @@ fn of_node(rest: &str) -> Option<Kind> {
         "disk" => Some(Kind::Disk),
         "crashes" | "stopped" => Some(Kind::Crash),
         "restarts" | "started" | "is" | "continues" | "did" => Some(Kind::Start),
+        "purges" | "removes" | "replaces" => Some(Kind::Storage),
+        "logs" | "leads" => Some(Kind::Log),
         "has" => Some(Kind::Fault),
         _ => None,
     }
@@ -115,7 +130,7 @@ fn of_client(rest: &str) -> Kind {
         ("call", answered) if answered.contains(": Ok(") => Kind::Ack,
         ("call", _) => Kind::Failure,
         ("reads", _) => Kind::Read,
-        ("is" | "sets", _) => Kind::Admin,
+        ("is" | "sets" | "of", _) => Kind::Admin,
         // An error that the client reports.
         _ => Kind::Failure,
     }

@@ -16,6 +16,11 @@ pub struct Health {
     /// By node: whether all clients reach it, in both directions.
     reach: BTreeMap<u32, Since>,
     network: Since,
+    /// Since when no disk has had damage or has returned an error.
+    sound_disks: Since,
+    /// Since when the same node is the only leader, and its term.
+    led: Since,
+    term: Option<u64>,
     /// Whether a process is paused.
     pub has_pause: bool,
     /// By node: since when its disk finishes no write.
@@ -30,6 +35,9 @@ impl Default for Health {
             cut: BTreeSet::new(),
             reach: BTreeMap::new(),
             network: Some(0),
+            sound_disks: Some(0),
+            led: None,
+            term: None,
             has_pause: false,
             stalled_disks: BTreeMap::new(),
         }
@@ -84,6 +92,35 @@ impl Health {
     /// Since when the node's disk finishes no write. `None` if it works.
     pub fn disk_stalled_since(&self, number: u32) -> Since {
         self.stalled_disks.get(&number).copied()
+    }
+
+    /// Sets whether the disks of all nodes have the bytes that were written, and return them.
+    pub fn disks(&mut self, are_sound: bool, now_ns: u64) {
+        turn(&mut self.sound_disks, are_sound, now_ns);
+    }
+
+    /// A single operation of a disk has failed.
+    pub fn disk_error(&mut self, now_ns: u64) {
+        self.sound_disks = self.sound_disks.and(Some(now_ns));
+    }
+
+    /// Sets the term of the leader, if exactly one node leads and is ready.
+    pub fn leader(&mut self, term: Option<u64>, now_ns: u64) {
+        if self.term != term {
+            self.term = term;
+            self.led = term.and(Some(now_ns));
+        }
+    }
+
+    /// Since when there was no leader change.
+    pub fn led(&self) -> Since {
+        self.led
+    }
+
+    /// Since when the whole cluster is healthy: it has the same leader, and no node, disk or link has a fault.
+    pub fn healthy(&self) -> Since {
+        let parts = self.nodes.values().chain(self.links.values()).chain(self.reach.values());
+        parts.chain([&self.network, &self.sound_disks, &self.led]).try_fold(0, |all, part| Some(all.max((*part)?)))
     }
 
     /// Since when the node is undisturbed.

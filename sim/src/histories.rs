@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::{Index, IndexMut};
 
+/// The topic of `workload/kafka/operator`. It has no history, so only the model knows it.
+pub const SCRATCH_TOPIC: &str = "scratch";
+
 /// One partition. A topic that is created again has another id, and so other places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {

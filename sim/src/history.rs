@@ -71,6 +71,20 @@ pub enum Said {
     Since { time_ms: i64, found: Option<u64>, next: u64 },
 }
 
+impl Said {
+    /// What the client has asked for, in words.
+    pub fn question(&self) -> String {
+        match self {
+            Said::Range { .. } => "the range".to_owned(),
+            Said::Next { .. } => "the end".to_owned(),
+            Said::Hit { offset } => format!("offset {offset}"),
+            Said::Trimmed { .. } => "the start".to_owned(),
+            Said::FencedBy { .. } => "the fencing token".to_owned(),
+            Said::Since { time_ms, .. } => format!("the first record since append time {time_ms}"),
+        }
+    }
+}
+
 /// An administrator's fence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FenceCall {
@@ -157,6 +171,8 @@ pub struct History {
     pub began_ms: i64,
     /// More than one wall clock was wrong, or the other nodes may not have heard the right ones.
     pub clocks_mislead: bool,
+    /// Whether `starts` has every trim and `reads` every trimmed record. With real processes, they do not.
+    pub knows_trims: bool,
     /// Nodes that served again after a restart.
     pub restarts: Vec<Restarted>,
     /// Unanswered trims by number: each may have trimmed the log up to this offset.
@@ -186,14 +202,14 @@ impl History {
         acked.chain(self.all_read().map(|seen| (seen.offset, seen.value.as_slice())))
     }
 
-    /// If the log appended a call that began at this time or later, its records are in `last`.
+    /// If the log appended a call that began at this time or later, [`History::placed`] has its records.
     pub fn untrimmed_since_ns(&self) -> u64 {
         let (first, _) = self.last_range;
         let answered = self.produces.iter().filter_map(|produce| match produce.outcome {
             Outcome::Acked { first_offset, at_ns } if first_offset >= first => Some(at_ns + 1),
             _ => None,
         });
-        if first == 0 { 0 } else { answered.min().unwrap_or(u64::MAX) }
+        if first == 0 || self.knows_trims { 0 } else { answered.min().unwrap_or(u64::MAX) }
     }
 
     /// The offset after the last acknowledged record.
@@ -208,10 +224,17 @@ impl History {
         })
     }
 
-    /// The log may have been trimmed up to this offset, and no further.
-    pub fn trimmed_to(&self) -> u64 {
-        let keeps_all = |limit: &Limit| limit.bytes_max == 0 && limit.age_ms_max == 0;
-        if self.limits.iter().all(keeps_all) { self.trims_asked() } else { u64::MAX }
+    /// At this time, the log may have been trimmed up to the returned offset, and no further.
+    pub fn trimmed_to(&self, at_ns: u64) -> u64 {
+        if self.knows_trims {
+            return self.starts.iter().rfind(|start| start.at_ns <= at_ns).map_or(0, |start| start.first_offset);
+        }
+        let may_trim = |limit: &Limit| limit.called_ns <= at_ns && (limit.bytes_max > 0 || limit.age_ms_max > 0);
+        match self.limits.iter().any(may_trim) {
+            true if self.complete => self.last_range.0,
+            true => u64::MAX,
+            false => self.trims_asked(),
+        }
     }
 
     /// Clients may have trimmed the log up to this offset.
@@ -229,9 +252,10 @@ impl History {
     }
 
     /// Notes a trim point that a node has.
-    pub fn starts_at(&mut self, first_offset: u64, at_ns: u64) {
+    pub fn starts_at(&mut self, first_offset: u64, at_ns: u64, is_by_retention: bool) {
         if self.starts.last().map_or(0, |last| last.first_offset) < first_offset {
-            self.starts.push(Start { at_ns, first_offset, asked: self.trims_asked() });
+            let asked = if is_by_retention { 0 } else { self.trims_asked() };
+            self.starts.push(Start { at_ns, first_offset, asked });
         }
     }
 

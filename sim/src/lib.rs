@@ -4,7 +4,8 @@
 //! ```text
 //! seed -> plan/ -> run.rs -> supervisor/ (faults, restarts) -> machine.rs (one agent)
 //!                         -> workload/   (clients)          -> histories.rs (a history.rs for each partition) -> checks/
-//!                         -> event.rs, trace.rs (events and their hash)   -> timeline/ (HTML page, Perfetto trace)
+//!                         -> probes.rs   (committed entries) -> model/ (what each response must be)
+//!                         -> event.rs, trace.rs (events and their hash) -> story/ (report), timeline/ (HTML, Perfetto)
 //! a failing plan -> shrink/ -> a smaller one
 //! command/: the command line `cargo sim`
 //! chaos/: the same plans, clients and checks with real processes, without cfg(madsim)
@@ -17,9 +18,11 @@ pub mod event;
 pub mod health;
 pub mod histories;
 pub mod history;
+pub mod model;
 pub mod plan;
 pub mod released;
 pub mod shrink;
+pub mod story;
 pub mod timeline;
 pub mod trace;
 
@@ -38,7 +41,11 @@ mod mirrored;
 #[cfg(madsim)]
 mod policy;
 #[cfg(madsim)]
+mod probes;
+#[cfg(madsim)]
 pub mod run;
+#[cfg(madsim)]
+mod segments;
 #[cfg(madsim)]
 mod supervisor;
 #[cfg(madsim)]

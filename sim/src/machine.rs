@@ -3,8 +3,10 @@
 use crate::checks::cuts::Cuts;
 use crate::plan::{Config, Limits, MESSAGE_OVERHEAD_BYTES, Plan};
 use crate::policy::PolicyDisk;
+use crate::probes;
+use crate::segments::Segments;
 use crate::supervisor::gossip_keys;
-use crate::world::World;
+use crate::world::{World, now_ns};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
@@ -113,6 +115,7 @@ impl Machine {
             .init(move || here.clone().live(here.life.fetch_add(1, Ordering::Relaxed) + 1))
             .build();
         let id = node.id();
+        probes::observe(world, number, id);
         let down = signal(number, life.clone(), signals.clone());
         disk.on_down(Box::new(move || {
             sim::halt(id);
@@ -208,6 +211,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     let who = if plan.nodes > 1 { format!("node {number} ") } else { String::new() };
     let has_topics = plan.topics().len() > 1;
     let cuts = Mutex::new(Cuts::default());
+    let segments = Mutex::new(Segments::default());
     disk.observe(Box::new(move |event| {
         let is_small = !event.path.extension().is_some_and(|extension| extension == "store" || extension == "index");
         match event.operation {
@@ -228,6 +232,19 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
         if let Err(what) = cuts.lock().expect("no holder panics").see(event) {
             observer.complain("recovery", format!("node {number} {what}"));
         }
+
+        let mut inner = observer.lock();
+        if event.operation.ends_with("_error") {
+            inner.health.disk_error(now_ns());
+        }
+        if event.path.extension().is_some_and(|extension| extension == "store") && event.operation == "write" {
+            inner.largest_segment_bytes = inner.largest_segment_bytes.max(event.position + event.length);
+        }
+        if event.result.is_ok()
+            && let Some(change) = segments.lock().expect("no holder panics").see(event.operation, &event.path)
+        {
+            inner.trace.event(now_ns(), format!("node {number} {change}"));
+        }
     }));
 }
 
@@ -240,6 +257,10 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     let expects = plan.nodes > 1 && plan.seed % 2 == 1;
     config.bootstrap = number == 1 && !expects;
     config.bootstrap_expect = if number == 1 && expects { vec![name(site, 1)] } else { Vec::new() };
+    if plan.nodes > 1 && plan.config.all_are_founders {
+        config.bootstrap = false;
+        config.bootstrap_expect = (1..=plan.nodes).map(|founder| name(site, founder)).collect();
+    }
     if plan.nodes > 1 {
         config.gossip_addr = Some(SocketAddr::new(ip, GOSSIP_PORT));
         let others = (1..=plan.nodes).filter(|other| *other != number);
@@ -253,6 +274,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     config.limits.batch_bytes_max = (64 << 10).min(plan.network.message_bytes_max - MESSAGE_OVERHEAD_BYTES);
     config.limits.record_bytes_max = 16 << 10;
     config.dead_server_grace = Duration::from_millis(plan.config.dead_server_grace_ms);
+    config.group_retention = Duration::from_millis(plan.config.group_retention_ms);
     config.level = level;
     // The check `steps` reads the journal, which a node keeps only for traces. Nobody takes the spans.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;

@@ -36,17 +36,8 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
 
 /// Adds the destination's results to the report.
 pub fn add(report_of_source: &mut Report, plan: &Plan, there: &World) {
-    let Report {
-        trace_hash,
-        events,
-        fired,
-        acked_records,
-        unknown_produces,
-        read_records,
-        violations,
-        last_events,
-        ..
-    } = report_of_source;
+    let Report { trace_hash, events, fired, acked_records, unknown_produces, read_records, violations, story, .. } =
+        report_of_source;
     let (destination, _) = outcome(plan, 0, there);
     trace_hash.push_str(&destination.trace_hash);
     *events += destination.events;
@@ -60,5 +51,5 @@ pub fn add(report_of_source: &mut Report, plan: &Plan, there: &World) {
         found.what.insert_str(0, "in the destination: ");
         violations.push(found);
     }
-    last_events.extend(destination.last_events);
+    story.extend(destination.story);
 }

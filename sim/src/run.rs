@@ -9,9 +9,10 @@ use crate::history::{Copied, Outcome, Produce, Replica, Violation};
 use crate::links::configure;
 use crate::mirrored;
 use crate::plan::{Buggified, Fault, Plan};
+use crate::story::{self, Section};
 use crate::supervisor::{Rotten, Supervisor};
 use crate::timeline::{self, Recording, Timeline};
-use crate::trace::{Trace, concerned};
+use crate::trace::Trace;
 use crate::workload::restored::RestoredCluster;
 use crate::world::{Inner, World, now_ns, partition};
 use crate::{messages, versions, workload};
@@ -47,8 +48,8 @@ pub struct Report {
     pub unknown_produces: u64,
     pub read_records: u64,
     pub violations: Vec<Found>,
-    /// If a check failed: the last events of the nodes and clients that the violation names.
-    pub last_events: Vec<String>,
+    /// If a check failed: the events that explain the first violation.
+    pub story: Vec<Section>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -80,9 +81,6 @@ pub struct Options {
     pub canary: bool,
 }
 
-/// The report has at most this many events of each node and client.
-const LAST_EVENTS: usize = 12;
-
 /// Runs a plan on this thread. A process must run only one plan: counters in libraries survive a run.
 pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     seedlog_runtime::sim::set_seed(plan.seed);
@@ -99,10 +97,11 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     let mut config = madsim::Config::default();
     configure(&plan.network, &mut config.net);
     let runtime = Runtime::with_seed_and_config(plan.seed, config);
-    let there = plan.mirror.as_ref().map(|mirroring| {
-        World::new(Trace::new(LAST_EVENTS, options.echo).named("destination: "), &mirroring.destination)
-    });
-    let world = World::new(Trace::new(LAST_EVENTS, options.echo), plan);
+    let there = plan
+        .mirror
+        .as_ref()
+        .map(|mirroring| World::new(Trace::new(options.echo).named("destination: "), &mirroring.destination));
+    let world = World::new(Trace::new(options.echo), plan);
     world.lock().expected = plan.expect.iter().cloned().collect();
     see_nonces(&world);
     seedlog_runtime::sim::set_identities(access::identity);
@@ -112,7 +111,6 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     }
     if options.record {
         // Only for the first cluster.
-        world.lock().trace.keep_all();
         world.lock().recording = Some(Recording::default());
         messages::observe(&world);
     }
@@ -148,6 +146,7 @@ fn see_nonces(world: &World) {
 
 /// Checks one cluster's history and builds its report.
 pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option<Timeline>) {
+    world.lock().add_trimmed_records();
     let mut violations = checks::check(&mut world.lock().history);
     if let (Some(next), true) = (world.lock().expected.front(), violations.is_empty()) {
         let what = format!(
@@ -164,10 +163,7 @@ pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option
 fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: u64) -> Report {
     let acked_records = inner.history.acked_records();
     let unknown = |produce: &&crate::history::Produce| produce.outcome == Outcome::Unknown;
-    let last_events = violations.first().map(|first| {
-        let concerned = concerned(&first.what, |node_id| inner.node_of(node_id));
-        inner.trace.last_of(concerned)
-    });
+    let story = violations.first().map(|first| story::tell(&inner.trace, first, |node_id| inner.node_of(node_id)));
     let mut fired = inner.fired.clone();
     if let Some(line) = inner.trace.unknown() {
         // This state is not declared, so a sweep fails and names the line.
@@ -177,13 +173,13 @@ fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: 
         seed: plan.seed,
         nodes: plan.nodes,
         trace_hash: inner.trace.hash().to_string(),
-        events: inner.trace.count(),
+        events: inner.trace.events().len() as u64,
         simulated_ns,
         fired,
         acked_records,
         unknown_produces: inner.history.produces().filter(unknown).count() as u64,
         read_records: inner.history.partitions.values().map(|history| history.seen.len() as u64).sum(),
-        last_events: last_events.unwrap_or_default(),
+        story: story.unwrap_or_default(),
         violations: violations.into_iter().map(Found::from).collect(),
     }
 }
@@ -203,7 +199,7 @@ fn timeline(plan: &Plan, inner: &Inner, violations: &[Violation], end_ns: u64, r
         violations: violations.iter().map(drawn).collect(),
         ..Timeline::default()
     };
-    timeline.fill(recording, inner.trace.all());
+    timeline.fill(recording, inner.trace.events());
     timeline
 }
 
@@ -246,7 +242,7 @@ impl Site {
         if plan.nodes > 1 {
             drop(madsim::task::spawn(watch(world.clone())));
         } else {
-            drop(madsim::task::spawn(watch_the_start(world.clone())));
+            drop(madsim::task::spawn(watch_the_log(world.clone())));
         }
         Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
     }
@@ -297,13 +293,17 @@ impl Site {
             Err(_) => return world.complain("backup", "a cluster from the backup did not serve in time"),
         }
         let finish = async {
+            // With lost messages, each step of `settle` could take long.
+            NetSim::current().update_config(|net| net.packet_loss_rate = 0.0);
             settle(plan, world, clients).await;
+            NetSim::current().update_config(|net| configure(&plan.network, net));
             clients.read_all(plan, world).await;
             copy_replicas(world, supervisor).await;
             clients.restore_backup(plan, world).await;
         };
         if clock::timeout(left, finish).await.is_err() {
-            world.complain("liveness", "after heal the log could not be read to its end in time");
+            let stuck = world.lock().failed_reads.pop_first().map(|(_, what)| format!(": {what}")).unwrap_or_default();
+            world.complain("liveness", format!("after heal the log could not be read to its end in time{stuck}"));
         }
         clients.group_catches_up(plan, world, CONVERGE).await;
         // The history of a mirror's destination lacks the mirrored topics.
@@ -452,7 +452,8 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
     let mut records: Vec<Copied> = Vec::new();
     while first_offset + (records.len() as u64) < next_offset {
         let from = first_offset + records.len() as u64;
-        let read = partition.read(from, 256, 1 << 20).await.map_err(|error| format!("{place}: {error}"))?;
+        let read =
+            partition.read(from, 256, 1 << 20).await.map_err(|error| format!("offset {from} of {place}: {error}"))?;
         for record in seedlog_log::values(&read, from) {
             records.push(Copied::new(record));
         }
@@ -469,11 +470,11 @@ async fn watch(world: World) {
     }
 }
 
-/// The same for where the log of a single node starts.
-async fn watch_the_start(world: World) {
+/// The same for a single node.
+async fn watch_the_log(world: World) {
     loop {
         madsim::time::sleep(POLL_EVERY).await;
-        world.observe_start();
+        world.observe_log();
     }
 }
 
@@ -483,10 +484,6 @@ async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
     clients.produce_elsewhere(plan, world).await;
     madsim::time::sleep(SILENCE).await;
     let (alone, woken) = clients.produce_alone(plan, world).await;
-    // If the network loses messages, each of these steps may take long.
-    if plan.network.loss_per_mille > 0 {
-        return;
-    }
     let Produce { called_ns, outcome, .. } = alone;
     let Outcome::Acked { at_ns, .. } = outcome else {
         return world.complain("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}"));

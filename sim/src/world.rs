@@ -11,7 +11,8 @@ use crate::checks::steps::Steps;
 use crate::event::Subject;
 use crate::health::Health;
 use crate::histories::{CallId, Histories, Place};
-use crate::history::{Produce, Restarted, Violation};
+use crate::history::{Produce, Restarted, Seen, Violation};
+use crate::model::{Mismatch, Model};
 use crate::plan::Plan;
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
@@ -21,8 +22,8 @@ use seedlog_raft::{Observation, Partition, Unready};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Groups with this prefix are deleted, so a late join can begin one of their generations a second time.
-pub const DELETED_GROUPS: &str = "crowd";
+/// After the last fault, the nodes get this time to reconnect before a check expects them to be fast.
+const RECOVERY_NS: u64 = 1_000_000_000;
 
 /// The supervisor, the clients and the node tasks share it. All run on one thread: the lock only satisfies the
 /// compiler, and is never held across an await.
@@ -31,6 +32,7 @@ pub struct World(Arc<Mutex<Inner>>);
 
 pub struct Inner {
     pub history: Histories,
+    pub model: Model,
     pub trace: Trace,
     /// Messages and conditions for the timeline, if it was asked for.
     pub recording: Option<Recording>,
@@ -76,8 +78,11 @@ pub struct Inner {
     /// must have at least that.
     floors: BTreeMap<u64, Floors>,
     last_floors: Floors,
-    /// The highest offset that a crashed node had applied. Messages from before the crash may still arrive.
-    applied_before: BTreeMap<Place, u64>,
+    /// By node: the index after the entries that it has purged.
+    purged: BTreeMap<u32, u64>,
+    pub largest_segment_bytes: u64,
+    /// The partitions whose final read is not complete, with its last error.
+    pub failed_reads: BTreeMap<Place, String>,
     /// The most that a node has relocated, in bytes.
     relocated_bytes: u64,
     old_topic: Option<&'static str>,
@@ -148,6 +153,36 @@ impl Inner {
         }
     }
 
+    /// Tells each history where its partition starts now.
+    pub fn note_starts(&mut self) {
+        for (place, history) in &mut self.history.partitions {
+            if let Ok(partition) = self.model.partition(*place) {
+                history.starts_at(partition.start(), now_ns(), partition.is_trimmed_by_retention);
+            }
+        }
+    }
+
+    /// Tells each history the records that the final read cannot see, so that the checks need no exception for them.
+    pub fn add_trimmed_records(&mut self) {
+        // The history of a mirror's destination lacks the calls of the mirror.
+        for (place, history) in self.history.partitions.iter_mut().filter(|_| self.site == 0) {
+            let Ok(partition) = self.model.partition(*place) else { continue };
+            let end = if partition.is_deleted {
+                *history.deleted_at.get_or_insert(partition.end())
+            } else {
+                history.last_range.0
+            };
+            history.reads.extend(partition.records.range(..end).map(|(offset, committed)| Seen {
+                client: 0,
+                offset: *offset,
+                value: committed.record.value.to_vec(),
+                append_time_ms: committed.record.append_time_ms,
+                at_ns: committed.at_ns,
+            }));
+            history.knows_trims = true;
+        }
+    }
+
     /// Whether a node is of the last release, which lacks some fields.
     pub fn has_old_release(&self) -> bool {
         !self.previous.is_empty() && !self.to_next_version
@@ -176,6 +211,7 @@ impl World {
         }
         let inner = Inner {
             history,
+            model: Model::new(plan.config.group_retention_ms),
             trace,
             recording: None,
             fired: BTreeMap::new(),
@@ -204,7 +240,9 @@ impl World {
             said: BTreeMap::new(),
             floors: BTreeMap::new(),
             last_floors: Floors::new(),
-            applied_before: BTreeMap::new(),
+            purged: BTreeMap::new(),
+            largest_segment_bytes: 0,
+            failed_reads: BTreeMap::new(),
             relocated_bytes: 0,
             old_topic: plan.old_topic(),
         };
@@ -237,6 +275,35 @@ impl World {
         let (what, at_ns) = (what.into(), now_ns());
         self.event(format!("complaint for {check}: {what}"));
         self.lock().history.complaints.push(Violation { check, what, at_ns: Some(at_ns) });
+    }
+
+    /// Complains about a mismatch, unless it may only follow from an earlier one.
+    pub fn check(&self, result: Result<(), Mismatch>) {
+        if let (Err(Mismatch { check, what }), false) = (result, self.complained()) {
+            self.complain(check, what);
+        }
+    }
+
+    /// Compares a response with the model. `request` describes what a client has asked. Real processes have no model.
+    pub fn verify(
+        &self,
+        check: &'static str,
+        request: std::fmt::Arguments<'_>,
+        compare: impl FnOnce(&mut Model) -> Result<(), String>,
+    ) {
+        if cfg!(madsim) {
+            let compared = compare(&mut self.lock().model);
+            self.check(compared.map_err(|wrong| Mismatch { check, what: format!("{request}: {wrong}") }));
+        }
+    }
+
+    /// Since when no fault can have delayed or failed a request.
+    pub fn healthy_ns(&self) -> Option<u64> {
+        Some(self.lock().health.healthy()? + RECOVERY_NS).filter(|since_ns| *since_ns <= now_ns())
+    }
+
+    pub fn is_healthy_since(&self, at_ns: u64) -> bool {
+        self.healthy_ns().is_some_and(|healthy_ns| healthy_ns <= at_ns)
     }
 
     /// Whether a check has already failed. The run may then end early.
@@ -293,14 +360,7 @@ impl World {
 
     /// The highest offset that any node has ever applied. No client may have read past it.
     pub fn applied_end(&self, place: Place) -> u64 {
-        let inner = self.lock();
-        let is_deleting = inner.history.topics.get(&place.topic_id).is_some_and(|topic| topic.deleting_ns.is_some());
-        // Neither real processes nor deleted partitions can be observed.
-        if cfg!(not(madsim)) || is_deleting {
-            return u64::MAX;
-        }
-        let now = inner.agents.values().map(|agent| range(agent, place).1);
-        now.chain(inner.applied_before.get(&place).copied()).max().unwrap_or(0)
+        if cfg!(madsim) { self.lock().model.partition(place).map_or(0, |it| it.end()) } else { u64::MAX }
     }
 
     /// The node id of the machine's disk, also while the machine is down.
@@ -355,6 +415,10 @@ impl World {
         inner.history.clocks_mislead |= !(all_vote && others_are_right);
     }
 
+    pub fn had_a_wrong_clock(&self) -> bool {
+        !self.lock().wrong_clocks.is_empty()
+    }
+
     /// Counts the relocations since the last look.
     fn observe_relocations(&self) {
         let Some((_, agent)) = self.leader() else { return };
@@ -375,43 +439,66 @@ impl World {
         }
     }
 
-    /// Notes where each partition starts now.
-    pub fn observe_start(&self) {
+    /// The checks that also apply to a single node. Returns the states of the running nodes.
+    pub fn observe_log(&self) -> BTreeMap<u32, Observation> {
+        let nodes: BTreeMap<u32, _> =
+            self.lock().agents.iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         self.observe_relocations();
-        let Inner { agents, history, .. } = &mut *self.lock();
-        for place in history.living() {
-            let first = agents.values().map(|agent| range(agent, place).0).max();
-            history[place].starts_at(first.unwrap_or(0), now_ns());
+        self.observe_leader(&nodes);
+        for (number, node) in &nodes {
+            self.observe_purge(*number, node.purged.map_or(0, |purged| purged.index + 1));
         }
+        if let Some(healthy_ns) = self.healthy_ns() {
+            let segment_bytes = self.lock().largest_segment_bytes;
+            let checked = self.lock().model.check_deadlines(now_ns(), healthy_ns, segment_bytes);
+            self.check(checked);
+        }
+        nodes
+    }
+
+    fn observe_leader(&self, nodes: &BTreeMap<u32, Observation>) {
+        let mut leaders = nodes.iter().filter_map(|(number, node)| Some((*number, node.leads?)));
+        let only = leaders.next().filter(|(number, _)| self.serves(*number) && leaders.next().is_none());
+        let Inner { health, trace, .. } = &mut *self.lock();
+        let before = health.led();
+        health.leader(only.map(|(_, term)| term), now_ns());
+        if let Some((number, term)) = only.filter(|_| health.led() != before) {
+            trace.event(now_ns(), format!("node {number} leads term {term}"));
+        }
+    }
+
+    fn observe_purge(&self, number: u32, end_index: u64) {
+        let before = self.lock().purged.insert(number, end_index).unwrap_or(0);
+        if end_index > before {
+            let event = format!("node {number} purges entries {before}..{end_index}");
+            self.lock().trace.event(now_ns(), event.clone());
+            self.verify("acked survives", format_args!("{event}"), |model| model.check_purge(end_index));
+        }
+    }
+
+    /// Whether no node has purged an entry, so that a backup can have no gap.
+    pub fn has_all_entries(&self) -> bool {
+        self.lock().purged.values().all(|end_index| *end_index == 0)
     }
 
     /// Where the log starts now, according to the node that has trimmed the most.
     #[cfg(madsim)]
     pub fn starts_at(&self, place: Place) -> u64 {
-        self.observe_start();
-        let histories = &self.lock().history;
-        // The deletion may have come before a look at the last trim.
-        if !histories.is_living(place) {
-            return histories[place].trimmed_to();
-        }
-        histories[place].starts.last().map_or(0, |start| start.first_offset)
+        self.lock().model.partition(place).map_or(0, |partition| partition.start())
     }
 
     /// The highest offset at which the log may start now.
     #[cfg(not(madsim))]
     pub fn starts_at(&self, place: Place) -> u64 {
-        self.lock().history[place].trimmed_to()
+        self.lock().history[place].trimmed_to(now_ns())
     }
 
     /// Observes all running nodes and runs the checks on them.
     #[cfg(madsim)]
     pub fn observe(&self) {
-        self.observe_start();
-        self.observe_groups();
+        let numbered = self.observe_log();
         self.observe_states();
         let refuses_producers = self.refuses_producers();
-        let numbered: BTreeMap<u32, _> =
-            self.lock().agents.iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
         let stepped = self.observe_steps(&numbered);
         let mut inner = self.lock();
         let size = inner.nodes as usize;
@@ -475,18 +562,6 @@ impl World {
         }
     }
 
-    /// Checks the generations that the running nodes have applied.
-    pub fn observe_groups(&self) {
-        for (_, agent) in self.agents() {
-            let (applied, _) = agent.node().monitor().groups();
-            let mut lasting = applied.iter().filter(|(name, _)| !name.starts_with(DELETED_GROUPS));
-            let seen = lasting.try_for_each(|(name, group)| self.lock().groups.see(name, group.generation()));
-            if let (Err(what), false) = (seen, self.complained()) {
-                self.complain("groups", what);
-            }
-        }
-    }
-
     /// The term of the leader, or 0.
     pub fn term(&self) -> u64 {
         self.leader().and_then(|(_, agent)| agent.node().monitor().leads()).unwrap_or(0)
@@ -536,10 +611,8 @@ impl World {
     #[cfg(madsim)]
     pub fn crashing(&self, number: u32) {
         self.observe();
-        let places: Vec<Place> = self.lock().history.partitions.keys().copied().collect();
-        let applied = places.into_iter().map(|place| (place, self.applied_end(place))).collect();
         let mut inner = self.lock();
-        inner.applied_before = applied;
+        inner.health.node(number, false, now_ns());
         inner.said.remove(&number);
         if let Some(agent) = inner.agents.remove(&number) {
             inner.raft.ended(agent.identity().node_id);

@@ -1,4 +1,5 @@
-//! Runs a fixed range of seeds and all scenarios, each in its own process.
+//! Runs a fixed range of seeds and all scenarios, each in its own process. With an argument such as `0..100`, it runs
+//! only these seeds.
 
 #[cfg(not(madsim))]
 fn main() {
@@ -22,9 +23,18 @@ fn main() -> std::process::ExitCode {
         return std::process::ExitCode::SUCCESS;
     }
     let program = Path::new(env!("CARGO_BIN_EXE_seedlog-sim"));
-    let scenarios = scenarios();
+    let asked = std::env::args().skip(1).find(|argument| argument.contains(".."));
+    let scenarios = if asked.is_some() { Vec::new() } else { scenarios() };
+    let seeds = match asked.as_deref().map_or(Ok(SEEDS), seedlog_sim::command::seeds) {
+        Ok(seeds) => seeds,
+        Err(error) => {
+            eprintln!("{error}");
+            return std::process::ExitCode::from(2);
+        }
+    };
     let name = |file: &std::path::PathBuf| format!("scenario {}", file.file_stem().unwrap_or_default().display());
-    let names: Vec<String> = SEEDS.map(|seed| format!("seed {seed}")).chain(scenarios.iter().map(name)).collect();
+    let names: Vec<String> =
+        seeds.clone().map(|seed| format!("seed {seed}")).chain(scenarios.iter().map(name)).collect();
     println!("\nrunning {} tests", names.len());
 
     // The verdicts arrive in the order of the names.
@@ -33,7 +43,7 @@ fn main() -> std::process::ExitCode {
     std::thread::spawn(move || {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let send = |result| sender.send(verdict(result)).is_ok();
-        run_each(program, &[], SEEDS, jobs, send).expect("the simulation can be started");
+        run_each(program, &[], seeds, jobs, send).expect("the simulation can be started");
         run_plans(program, &scenarios, jobs, send).expect("the simulation can be started");
     });
     let (mut passed, mut failed) = (0, 0);
@@ -46,6 +56,10 @@ fn main() -> std::process::ExitCode {
             Ok(Err(what)) => {
                 failed += 1;
                 println!("test {name} ... FAILED: {what}");
+                match name.strip_prefix("scenario ") {
+                    Some(file) => println!("  for the report: cargo sim run --plan sim/scenarios/{file}.toml"),
+                    None => println!("  for the report: cargo sim run --{name}"),
+                }
             }
             Err(error) => panic!("the test {name} gave no result within {RUN_MAX:?}: {error}"),
         }

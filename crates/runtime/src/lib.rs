@@ -21,6 +21,7 @@ mod in_turn;
 pub mod member_ips;
 pub mod memory;
 pub mod network;
+mod probe;
 pub mod process;
 pub mod rng;
 pub mod rpc;
@@ -37,6 +38,7 @@ pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
 pub use in_turn::in_turn;
+pub use probe::probe;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};
 pub use udp::resolve;

@@ -6,9 +6,10 @@ use super::{Setting, network};
 use crate::checks;
 use crate::history::Violation;
 use crate::plan::Plan;
-use crate::trace::{Trace, concerned};
+use crate::story;
+use crate::trace::Trace;
 use crate::workload::{self, Clients};
-use crate::world::{World, now_ns};
+use crate::world::World;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -16,8 +17,6 @@ use tokio::runtime::Builder;
 
 /// How long the cluster may need to recover when all faults have ended, and for the last reads.
 const CONVERGE: Duration = Duration::from_secs(90);
-/// So many of the last events of each client and node are in the report of a failed run.
-const EVENTS: usize = 5;
 
 pub struct Ended {
     acked_records: u64,
@@ -40,7 +39,7 @@ pub fn run(plan: &Plan, setting: &Setting) -> Ended {
         // The clients share one thread, as in the simulation.
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let _in_the_runtime = runtime.enter();
-        let world = World::of_processes(Trace::new(EVENTS, false), plan);
+        let world = World::of_processes(Trace::new(false), plan);
         let mut supervisor = Supervisor::start(plan, setting, &world, runtime.handle().clone());
         if supervisor.all_vote(CONVERGE) {
             let clients = Clients::build(plan);
@@ -90,8 +89,9 @@ fn ended(world: &World) -> Ended {
     let violations = checks::check(&mut world.lock().history);
     let inner = world.lock();
     if let Some(first) = violations.first() {
-        eprintln!("the last events, until {:.3} s:", now_ns() as f64 / 1e9);
-        inner.trace.last_of(concerned(&first.what, |_| None)).iter().for_each(|event| eprintln!("  {event}"));
+        for story::Section { title, lines } in story::tell(&inner.trace, first, |_| None) {
+            eprintln!("{title}:\n  {}", lines.join("\n  "));
+        }
     }
     Ended {
         acked_records: inner.history.acked_records(),

@@ -9,10 +9,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
     }
     let kept: BTreeMap<u64, &[u8]> = history.last.iter().map(|seen| (seen.offset, seen.value.as_slice())).collect();
     let (first_offset, _) = history.last_range;
-    if first_offset > history.trimmed_to() && history.deleted_at.is_none() {
+    if first_offset > history.trimmed_to(u64::MAX) && history.deleted_at.is_none() {
         return violation(format!(
             "the log starts at offset {first_offset}, but no trim went beyond {}",
-            history.trimmed_to()
+            history.trimmed_to(u64::MAX)
         ));
     }
     for (acked, produce) in history.acked() {

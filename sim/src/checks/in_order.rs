@@ -1,5 +1,6 @@
 //! A client that follows the tail sees no gap, no duplicate and no step back. (After an interruption, each consumer of
-//! the workload resumes one past the last record that it saw.)
+//! the workload resumes one past the last record that it saw.) A gap is right only if its records were trimmed when the
+//! client read past them.
 
 use crate::history::{History, Violation};
 use std::collections::BTreeMap;
@@ -7,14 +8,14 @@ use std::collections::BTreeMap;
 pub fn check(history: &History) -> Result<(), Violation> {
     let mut next: BTreeMap<u32, u64> = BTreeMap::new();
     for seen in &history.seen {
-        let expected = next.insert(seen.client, seen.offset + 1);
-        let trimmed = expected.is_some_and(|expected| expected < seen.offset && seen.offset <= history.trimmed_to());
-        if expected.is_some_and(|expected| expected != seen.offset) && !trimmed {
+        let Some(expected) = next.insert(seen.client, seen.offset + 1) else { continue };
+        if seen.offset < expected || (seen.offset > expected && seen.offset > history.trimmed_to(seen.at_ns)) {
+            let start = history.trimmed_to(seen.at_ns);
             let what = format!(
-                "consumer {} got offset {} where {} was next",
+                "consumer {} must get offset {} next, and got {}; it had read up to {expected}, and the log started at {start}",
                 seen.client,
+                expected.max(start),
                 seen.offset,
-                expected.unwrap_or_default()
             );
             return Err(Violation { check: "in order", what, at_ns: Some(seen.at_ns) });
         }
@@ -38,6 +39,18 @@ mod tests {
     fn reading_on_and_skipping_trimmed_records_pass() {
         assert!(reads(&[3, 4, 5], 0));
         assert!(reads(&[3, 7, 8], 7));
+    }
+
+    #[test]
+    fn canary_a_gap_whose_records_were_trimmed_only_later() {
+        let passes = |trimmed_ns| {
+            let mut history = history(&[], &[], &[]);
+            history.knows_trims = true;
+            history.starts_at(7, trimmed_ns, true);
+            history.seen = vec![seen(3, "x"), seen(7, "x")];
+            check(&history).is_ok()
+        };
+        assert_eq!([1, 3].map(passes), [true, false]);
     }
 
     #[test]

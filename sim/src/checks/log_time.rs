@@ -8,13 +8,19 @@ const AHEAD_MS_MAX: i64 = 60_000 + 15_000;
 pub fn check(history: &History) -> Result<(), Violation> {
     // Append times never decrease, so the last one is the highest.
     let Some(last) = history.last.last().filter(|_| !history.clocks_mislead) else { return Ok(()) };
-    let ahead_ms = last.append_time_ms - history.began_ms - (last.at_ns / 1_000_000) as i64;
-    if ahead_ms <= AHEAD_MS_MAX {
-        return Ok(());
+    check_time(last.append_time_ms, history.began_ms, last.at_ns).map_err(|what| Violation {
+        check: "log time",
+        what: format!("at offset {}, {what}", last.offset),
+        at_ns: None,
+    })
+}
+
+/// Checks an append time that exists `at_ns` after the start of the run, which was at `began_ms`.
+pub fn check_time(append_time_ms: i64, began_ms: i64, at_ns: u64) -> Result<(), String> {
+    match append_time_ms - began_ms - (at_ns / 1_000_000) as i64 {
+        ..=AHEAD_MS_MAX => Ok(()),
+        ahead_ms => Err(format!("the append time is {ahead_ms} ms ahead, although most clocks are right")),
     }
-    let what =
-        format!("the append time of offset {} is {ahead_ms} ms ahead, although most clocks are right", last.offset);
-    Err(Violation { check: "log time", what, at_ns: None })
 }
 
 #[cfg(test)]

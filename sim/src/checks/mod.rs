@@ -8,7 +8,7 @@ pub mod gossip;
 pub mod groups;
 mod in_order;
 mod linearizable;
-mod log_time;
+pub mod log_time;
 pub mod mirror;
 pub mod one_truth;
 mod prefix;
@@ -57,7 +57,7 @@ pub const ALL: [(&str, Check); 25] = [
     ("situation", noticed),
 ];
 
-/// Runs all checks for each partition. Complaints from during the run come first, because they happened first.
+/// Runs all checks for each partition. The earliest violation comes first, and those without a time come last.
 pub fn check(histories: &mut Histories) -> Vec<Violation> {
     histories.close();
     let mut found: Vec<Violation> = Vec::new();
@@ -71,6 +71,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
             found.push(violation);
         }
     }
+    found.sort_by_key(|violation| violation.at_ns.unwrap_or(u64::MAX));
     found
 }
 

@@ -12,8 +12,12 @@ pub fn check(history: &History) -> Result<(), Violation> {
                 "serves up to offset {}, but only {} records were tried",
                 restart.next_offset, restart.tried_records
             )
-        } else if restart.first_offset > history.trimmed_to() {
-            format!("serves from offset {} on, but only {} was trimmed", restart.first_offset, history.trimmed_to())
+        } else if restart.first_offset > history.trimmed_to(restart.at_ns) {
+            format!(
+                "serves from offset {} on, but only {} was trimmed",
+                restart.first_offset,
+                history.trimmed_to(restart.at_ns)
+            )
         } else if restart.first_offset < restart.trims_done {
             format!("serves from offset {} on, but {} was trimmed", restart.first_offset, restart.trims_done)
         } else {

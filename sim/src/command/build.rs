@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum How {
     Usual,
+    /// As `cargo sim-fast`: for a thousand seeds or more.
+    Fast,
     /// Does not optimise our crates; the dependencies are the same.
     Unoptimised,
 }
@@ -21,15 +23,12 @@ pub enum CompilerOutput {
 /// # Errors
 /// If cargo cannot be started or the build fails; the error has cargo's output.
 pub fn build(tree: &Path, how: How, said: CompilerOutput) -> Result<PathBuf, String> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(cargo)
-        .current_dir(tree)
-        .env_remove("RUSTFLAGS")
-        .args(["build", "--quiet", "--config", "build.rustflags=['--cfg','madsim']", "--target-dir", "target/sim"])
-        .args(["--profile", "simdev", "--package", "seedlog-sim", "--message-format", "json-render-diagnostics"])
+    let output = cargo("build", tree)
+        .args(["--message-format", "json-render-diagnostics"])
         .args(match how {
-            How::Usual => &[][..],
-            How::Unoptimised => &["--config", "sim/unoptimised.toml"],
+            How::Usual => &["--profile", "simdev"][..],
+            How::Fast => &["--profile", "simfast"],
+            How::Unoptimised => &["--profile", "simdev", "--config", "sim/unoptimised.toml"],
         })
         .stderr(match said {
             CompilerOutput::AsItComes => Stdio::inherit(),
@@ -47,4 +46,44 @@ pub fn build(tree: &Path, how: How, said: CompilerOutput) -> Result<PathBuf, Str
         let errors = String::from_utf8_lossy(&output.stderr);
         format!("the build of {} failed\n{errors}", tree.display())
     })
+}
+
+pub struct CompilerError {
+    /// Relative to the tree.
+    pub file: PathBuf,
+    pub line: usize,
+    pub text: String,
+}
+
+/// The errors of the first crates that do not compile.
+///
+/// # Errors
+/// If cargo fails for another reason.
+pub fn errors(tree: &Path) -> Result<Vec<CompilerError>, String> {
+    let output = cargo("check", tree).args(["--profile", "simdev", "--message-format", "short"]).output();
+    let output = output.map_err(|error| format!("cargo check: {error}"))?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+    let parse = |text: &str| {
+        let mut position = text.split_once(": error")?.0.split(':');
+        Some(CompilerError {
+            file: position.next()?.into(),
+            line: position.next()?.parse().ok()?,
+            text: text.to_owned(),
+        })
+    };
+    let errors: Vec<_> = messages.lines().filter_map(parse).collect();
+    if errors.is_empty() && !output.status.success() {
+        return Err(format!("the check of {} failed\n{messages}", tree.display()));
+    }
+    Ok(errors)
+}
+
+fn cargo(subcommand: &str, tree: &Path) -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo
+        .current_dir(tree)
+        .env_remove("RUSTFLAGS")
+        .args([subcommand, "--quiet", "--config", "build.rustflags=['--cfg','madsim']", "--target-dir", "target/sim"])
+        .args(["--package", "seedlog-sim"]);
+    cargo
 }

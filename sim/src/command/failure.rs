@@ -1,9 +1,10 @@
-//! Prints a failed run: the check, the time, the faults, the last events, and the command that repeats the run.
+//! Prints a failed run: the check, the time, the events that explain it, the faults, and the command that repeats the run.
 
 use super::{commit, say};
 use crate::each::Broken;
 use crate::plan::{Mirroring, Plan};
 use crate::run::Report;
+use crate::story::Section;
 
 /// `again` is the command that repeats the run.
 pub fn print(report: &Report, plan: &Plan, again: &str) {
@@ -17,9 +18,11 @@ pub fn print(report: &Report, plan: &Plan, again: &str) {
     if let Some(at) = first.at_s {
         say!("  at      {at:.6} simulated seconds");
     }
+    for Section { title, lines } in &report.story {
+        say!("\n  {title}:");
+        lines.iter().for_each(|line| say!("    {line}"));
+    }
     print_faults(plan);
-    say!("\n  last events:");
-    report.last_events.iter().for_each(|event| say!("    {event}"));
     say!();
 }
 

@@ -15,6 +15,7 @@ mod build;
 mod coverage;
 mod failure;
 mod meta;
+mod mutants;
 mod one;
 mod parts;
 mod shrink;
@@ -43,7 +44,8 @@ struct Cli {
 const EXIT_CODES: &str = "\
 Exit codes:
   0  all checks passed (shrink: the smallest plan was written; bugs: every bug was caught)
-  1  a check failed, a run died, or a sweep missed a declared state (bugs: a bug was not caught)
+  1  a check failed, a run died, or a sweep missed a declared state (bugs: a bug was not caught;
+     mutants: a survivor has no verdict)
   2  wrong arguments, a file that cannot be read or written, or a failed build";
 
 #[derive(Subcommand)]
@@ -56,6 +58,8 @@ enum Task {
     Shrink(shrink::ShrinkArgs),
     /// Measure how many seeds catch each planted bug; writes sim/bugs/MATRIX.md
     Bugs(bugs::BugsArgs),
+    /// Sweep a random sample of mutants; use it through ci/mutants
+    Mutants(mutants::MutantsArgs),
     /// Check determinism: run each seed in two processes and two build modes, and compare
     Meta(meta::MetaArgs),
     /// Print the plan of a seed as TOML, for `run --plan`
@@ -107,7 +111,11 @@ enum Output {
 
 const NODES_MAX: u32 = 7;
 
-fn seeds(text: &str) -> Result<Range<u64>, String> {
+/// Parses a range such as `0..100`.
+///
+/// # Errors
+/// If the text is no range, or the range is empty.
+pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let parse = |number: &str| number.parse::<u64>().map_err(|error| format!("{number:?} is not a seed: {error}"));
     match text.split_once("..") {
         Some((from, to)) => match (parse(from)?, parse(to)?) {
@@ -124,6 +132,7 @@ pub fn main() -> ExitCode {
         Task::Sweep(args) => sweep::sweep(&args),
         Task::Shrink(args) => shrink::shrink(&args),
         Task::Bugs(args) => bugs::bugs(&args),
+        Task::Mutants(args) => mutants::mutants(&args),
         Task::Meta(args) => meta::meta(&args),
         Task::Plan { seed, size } => {
             say!("{}", to_toml(&size.plan(seed)).trim_end());

@@ -3,10 +3,12 @@
 use super::{Output, Size, artefact, failure, read_plan, say, table, write};
 use crate::plan::Plan;
 use crate::run::{Options, Report, run};
-use crate::watchdog;
+use crate::{probes, watchdog};
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Instant;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, fmt};
 
 #[derive(Args)]
 pub struct RunArgs {
@@ -38,10 +40,15 @@ pub struct RunArgs {
 }
 
 pub fn one(args: &RunArgs) -> Result<bool, String> {
-    if let Some(filter) = &args.log {
-        let filter = tracing_subscriber::EnvFilter::try_new(filter).map_err(|error| format!("--log: {error}"))?;
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
+    let filter = args.log.as_ref().map(EnvFilter::try_new).transpose().map_err(|error| format!("--log: {error}"))?;
+    let subscriber = tracing_subscriber::registry().with(probes::log_lines());
+    match filter {
+        Some(filter) => {
+            subscriber.with(fmt::layer().with_writer(std::io::stderr).without_time().with_filter(filter)).init()
+        }
+        None => subscriber.with(probes::logged_targets()).init(),
     }
+
     let (plan, again) = match (&args.plan, args.seed) {
         (Some(file), _) => (read_plan(file)?, format!("cargo sim run --plan {}", file.display())),
         (None, Some(seed)) => (args.size.plan(seed), args.size.again(seed)),

@@ -10,7 +10,10 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 71] = [
+const RARE: [&str; 74] = [
+    "kafka_fetch_of_several_partitions",
+    "silent_member_removed",
+    "restored_to_a_point_in_time",
     "producer_refused",
     "new_group_refused",
     "group_growth_refused",
@@ -84,6 +87,17 @@ const RARE: [&str; 71] = [
     "power_loss_while_slow",
 ];
 
+/// The states of the operator, which does not run beside a mirror.
+const RARE_WITHOUT_A_MIRROR: [&str; 7] = [
+    "group_expired",
+    "kafka_group_deleted",
+    "kafka_topic_created",
+    "kafka_written_without_acks",
+    "kafka_old_epoch_refused",
+    "kafka_batch_overtook",
+    "kafka_append_time_read",
+];
+
 /// Only in clusters of one node.
 const RARE_ALONE: [&str; 1] = ["rot_refused"];
 
@@ -118,7 +132,8 @@ const RARE_IN_A_CLUSTER: [&str; 26] = [
 ];
 
 /// Only with a mirror.
-const RARE_IN_A_MIRROR: [&str; 9] = [
+const RARE_IN_A_MIRROR: [&str; 10] = [
+    "mirrors_competed",
     "mirrored_offsets",
     "mirror_met_a_namesake",
     "mirror_refused_a_restored_source",
@@ -185,7 +200,7 @@ pub fn rare(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static s
     let unmirrored = if largest(nodes) > 1 && !mirror { &RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR[..] } else { &[] };
     // Runs with a mirror end without a flipped bit.
     let alone = if nodes.is_none_or(|nodes| nodes == 1) && !mirror { &RARE_ALONE[..] } else { &[] };
-    let in_a_mirror = if mirror { &RARE_IN_A_MIRROR[..] } else { &[] };
-    let rare = RARE.iter().chain(in_a_cluster).chain(unmirrored).chain(alone).chain(in_a_mirror).copied();
+    let by_mirror = if mirror { &RARE_IN_A_MIRROR[..] } else { &RARE_WITHOUT_A_MIRROR };
+    let rare = RARE.iter().chain(in_a_cluster).chain(unmirrored).chain(alone).chain(by_mirror).copied();
     rare.chain(points(largest(nodes)))
 }

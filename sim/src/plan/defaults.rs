@@ -20,6 +20,8 @@ impl Default for Config {
             scrub_pause_ms: 0,
             gossip_encrypted: false,
             access_control: false,
+            all_are_founders: false,
+            group_retention_ms: 7 * 86_400_000,
         }
     }
 }
@@ -71,6 +73,9 @@ impl Default for Workload {
             members: 0,
             patient_members: 0,
             kafka_members: 0,
+            kafka_consumers: 0,
+            short_sessions: 0,
+            kafka_operator: false,
         }
     }
 }

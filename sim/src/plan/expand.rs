@@ -86,14 +86,13 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     let has_small_segments = faults.iter().any(|planned| fills_segments(&planned.fault));
     let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
     let mut limits = Limits::draw(seed);
-    let config = Config {
+    let mut config = Config {
         segment_bytes_max: 1 << rng.random_range(12..=16).min(if has_small_segments { 13 } else { 16 }),
         index_rows_max: 1 << rng.random_range(3..=9),
         prewrite_bytes: if rng.random_bool(0.5) { 0 } else { 1 << rng.random_range(9..=14) },
         // A small value leaves old damage for later reads to find.
         start_check_bytes_max: [0, 8 << 10, 1 << 30][rng.random_range(0..3usize)],
         heartbeat_ms: rng.random_range(100..=200),
-        dead_server_grace_ms: Config::default().dead_server_grace_ms,
         in_flight_bytes_max: 128 << 10,
         reserve_bytes: RESERVE_BYTES,
         disk_step_us_max: 50 << rng.random_range(0..=8),
@@ -101,6 +100,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         scrub_pause_ms: rng.random_range(200..=3_000),
         gossip_encrypted,
         access_control: keyed(seed, &["plan".into(), "access".into()]).random_bool(0.3),
+        all_are_founders: keyed(seed, &["plan".into(), "founders".into()]).random_bool(0.25),
+        ..Config::default()
     };
     let has_large_batches = nodes > 1 && keyed(seed, &["plan".into(), "large batches".into()]).random_bool(0.25);
     let mut calls = keyed(seed, &["plan".into(), "network".into(), "calls".into()]);
@@ -152,6 +153,9 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         members: if groups.random_bool(0.3) { groups.random_range(2..=3) } else { 0 },
         patient_members: if groups.random_bool(0.2) { 3 } else { 0 },
         kafka_members: groups.random_bool(0.5).into(),
+        kafka_consumers: has_kafka.into(),
+        short_sessions: if groups.random_bool(0.3) { 2 } else { 0 },
+        kafka_operator: groups.random_bool(0.5) && !limits.exact_topics,
     };
     if workload.members + workload.patient_members > 0 {
         limits.groups = 0;
@@ -159,6 +163,11 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     if limits.groups > 0 {
         workload.kafka_members = 0;
         workload.kafka_admin = false;
+        workload.short_sessions = 0;
+    }
+    // The groups of the library's consumers must keep their offsets.
+    if workload.members + workload.patient_members == 0 && groups.random_bool(0.4) {
+        config.group_retention_ms = 2_000;
     }
     if has_large_batches {
         (workload.record_bytes_max, workload.batch_records_max) = (4 << 10, 8);

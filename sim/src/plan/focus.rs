@@ -42,9 +42,25 @@ impl Plan {
         self.faults.clear();
         self.limits = Default::default();
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
-        let Workload { kafka_producers, kafka_readers, kafka_members, .. } = self.workload;
-        self.workload =
-            Workload { pause_ms_mean: 200, kafka_producers, kafka_readers, kafka_members, ..Workload::default() };
+        let Workload {
+            kafka_producers,
+            kafka_readers,
+            kafka_members,
+            kafka_consumers,
+            short_sessions,
+            kafka_operator,
+            ..
+        } = self.workload;
+        self.workload = Workload {
+            pause_ms_mean: 200,
+            kafka_producers,
+            kafka_readers,
+            kafka_members,
+            kafka_consumers,
+            short_sessions,
+            kafka_operator,
+            ..Workload::default()
+        };
         (self.previous_version, self.to_next_version) = (Vec::new(), false);
         (self.topics.life_ms_mean, self.topics.copier) = (0, false);
         let mut rng = keyed(self.seed, &["plan".into(), "focus".into()]);
@@ -80,6 +96,7 @@ impl Plan {
     /// A few records fill a segment, and no other topic holds it back.
     fn small_segments(&mut self) {
         (self.config.segment_bytes_max, self.topics) = (4 << 10, Topics::default());
+        self.workload.kafka_operator = false;
     }
 }
 
@@ -183,6 +200,8 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     for to in [2, 1].into_iter().take(plan.nodes as usize - 1) {
         plan.then(Target::Leader, Fault::LeaderTransfer { to }, 2_500);
     }
+    // The cluster is healthy for so long that the oldest records must go.
+    plan.trouble_ms += 3_000;
 }
 
 /// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate. A follower

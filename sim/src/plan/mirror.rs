@@ -1,7 +1,7 @@
 //! Draws the second cluster, into which the log is mirrored, with faults of its own, and the crashes of the mirror.
 
 use super::expand::alone;
-use super::{Network, Plan, Topics, Workload, upgrade};
+use super::{Config, Network, Plan, Topics, Workload, upgrade};
 use rand::RngExt as _;
 use seedlog_runtime::rng::keyed;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,9 @@ pub struct Mirroring {
     pub buffer_bytes_max: usize,
     /// How often the mirror asks both clusters for their ids and topics.
     pub look_every_ms: u64,
+    /// Whether a second mirror copies the same source at the same time.
+    #[serde(default)]
+    pub has_competitor: bool,
     #[serde(default, rename = "crash", skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<MirrorCrash>,
     pub destination: Box<Plan>,
@@ -60,6 +63,9 @@ impl Plan {
         self.faults.retain(|planned| !excludes(true, planned.fault.kind()));
         self.previous_version.clear();
         self.to_next_version = false;
+        // The comparison of the clusters knows neither the operator's topic nor expired groups.
+        self.workload.kafka_operator = false;
+        destination.config.group_retention_ms = Config::default().group_retention_ms;
         // A mirror copies many records in one batch.
         self.network.message_bytes_max = Network::default().message_bytes_max;
         destination.previous_version.clear();
@@ -87,6 +93,9 @@ impl Plan {
             members: 0,
             patient_members: 0,
             kafka_members: 0,
+            kafka_consumers: 0,
+            kafka_operator: false,
+            short_sessions: 0,
             ..destination.workload
         };
         destination.topics = Topics::default();
@@ -108,6 +117,7 @@ impl Plan {
         self.mirror = Some(Mirroring {
             buffer_bytes_max: 1 << rng.random_range(11..=17),
             look_every_ms: rng.random_range(200..=2_000),
+            has_competitor: rng.random_bool(0.3),
             crashes,
             destination: Box::new(destination),
         });

@@ -102,6 +102,10 @@ pub struct Config {
     pub gossip_encrypted: bool,
     /// Whether the nodes have an access control list, and a client tries to do what it does not allow.
     pub access_control: bool,
+    /// Whether all nodes start with the same `--bootstrap-expect`. Otherwise only the first one can begin a cluster.
+    pub all_are_founders: bool,
+    /// A group with neither members nor commits expires after this time.
+    pub group_retention_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -182,4 +186,10 @@ pub struct Workload {
     pub patient_members: u32,
     /// Clients that are each the only member of a group, speak Kafka's protocol, and send commits that are too late.
     pub kafka_members: u32,
+    /// Consumers that fetch many partitions with one of Kafka's requests.
+    pub kafka_consumers: u32,
+    /// Members of a group whose sessions last about a second.
+    pub short_sessions: u32,
+    /// Whether a client creates, uses and deletes a topic and groups with Kafka's admin requests.
+    pub kafka_operator: bool,
 }

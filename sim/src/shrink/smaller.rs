@@ -97,7 +97,7 @@ fn topics(plan: &Plan) -> Vec<Plan> {
 
 /// Removes kinds of client, or single clients.
 fn clients(plan: &Plan) -> Vec<Plan> {
-    fn counts(workload: &mut Workload) -> [&mut u32; 18] {
+    fn counts(workload: &mut Workload) -> [&mut u32; 20] {
         let Workload { producers, exactly_once, appenders, fencers, fetchers, slow_tails, refused_writers, .. } =
             workload;
         let Workload { consumers, late_tails, cluster_producers, callers, resumers, cluster_consumers, .. } = workload;
@@ -120,10 +120,12 @@ fn clients(plan: &Plan) -> Vec<Plan> {
             &mut workload.members,
             &mut workload.patient_members,
             &mut workload.kafka_members,
+            &mut workload.kafka_consumers,
+            &mut workload.short_sessions,
         ]
     }
     let now = counts(&mut plan.workload.clone()).map(|count| *count);
-    let with = |wanted: [u32; 18]| {
+    let with = |wanted: [u32; 20]| {
         let mut plan = plan.clone();
         counts(&mut plan.workload).into_iter().zip(wanted).for_each(|(count, wanted)| *count = wanted);
         plan
@@ -135,11 +137,11 @@ fn clients(plan: &Plan) -> Vec<Plan> {
         wanted
     };
     let alone = |kind: &usize| {
-        let mut wanted = [0; 18];
+        let mut wanted = [0; 20];
         wanted[*kind] = now[*kind];
         wanted
     };
-    let none = [0; 18];
+    let none = [0; 20];
     let bold = std::iter::once(none).chain(there.iter().map(alone));
     let without = there.iter().map(|kind| one(*kind, 0));
     let fewer = there.iter().filter(|kind| now[**kind] > 1).map(|kind| one(*kind, now[*kind] - 1));
@@ -148,7 +150,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 12] = [
+    let changes: [fn(&mut Plan); 13] = [
+        |plan| plan.workload.kafka_operator = false,
         |plan| plan.workload.kafka_admin = false,
         |plan| plan.limits.producer_bytes = 0,
         |plan| plan.limits.groups = 0,

@@ -683,6 +683,7 @@ impl Supervisor {
                 world.health.cut(node.machine.number, other.number, is_cut);
             }
         }
+        world.health.disks(self.damaged.is_none() && self.rotten.is_none() && !self.disk_replaced, now_ns);
         world.health.has_pause = self.nodes.iter().any(|node| node.paused);
         let calm = self.storms == 0 && Arc::strong_count(&self.transfers) == 1;
         world.health.network(calm, now_ns);

@@ -2,6 +2,7 @@
 
 use super::{Message, Timeline};
 use crate::event::Subject;
+use crate::story::Mentions;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -29,8 +30,9 @@ impl Timeline {
         let names: Vec<&str> = self.lanes.iter().map(|lane| lane.name.as_str()).collect();
         let nodes: Vec<usize> =
             (1..=self.nodes).filter_map(|number| lanes.get(&Subject::Node(number)).copied()).collect();
-        let events =
-            self.events.iter().map(|event| json!([event.at_ns, lanes[&event.subject], event.kind, event.text]));
+        let events = self.events.iter().map(|event| {
+            json!([event.at_ns, lanes[&event.subject], event.kind, event.text, Mentions::of(&event.text)])
+        });
         let messages = self.messages.iter().map(|message| {
             let (sent_ns, arrived_ns) = self.ends(message);
             let (from, to) = (lanes[&message.from], lanes[&message.to]);
@@ -45,6 +47,7 @@ impl Timeline {
             "lanes": names,
             "nodes": nodes,
             "violations": self.violations,
+            "subject": self.violations.first().and_then(|first| Mentions::of(&first.what).title()),
             "events": events.collect::<Vec<_>>(),
             "messages": messages.collect::<Vec<_>>(),
             "bands": bands.collect::<Vec<_>>(),

@@ -12,6 +12,7 @@ mod recording;
 pub use recording::{Condition, Recording};
 
 use crate::event::{Kind, Subject, meaning};
+use crate::trace;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -78,9 +79,9 @@ pub struct Band {
 
 impl Timeline {
     /// Adds the recording and the events (with their times), and a lane for each node and client in them.
-    pub fn fill(&mut self, recording: Recording, events: &[(u64, String)]) {
+    pub fn fill(&mut self, recording: Recording, events: &[trace::Event]) {
         (self.messages, self.bands) = recording.into_parts(self.end_ns);
-        let event = |(at_ns, text): &(u64, String)| {
+        let event = |trace::Event { at_ns, text }: &trace::Event| {
             let (subject, kind) = meaning(text).unwrap_or((Subject::World, Kind::Admin));
             Event { at_ns: *at_ns, subject, kind: kind.name(), text: text.clone() }
         };
@@ -145,7 +146,7 @@ pub(crate) mod sample {
             (1_200_000_000, "node 2 crashes, power loss: None".to_owned()),
             (2_000_000_000, "complaint for raft: two <leaders> of one term".to_owned()),
         ];
-        timeline.fill(recording, &events);
+        timeline.fill(recording, &events.map(|(at_ns, text)| trace::Event { at_ns, text }));
         timeline
     }
 }

@@ -93,8 +93,6 @@ pub async fn retention(maker: Maker) {
     }
     let mut rng = keyed(plan.seed, &["retention".into()]);
     let mut caller = maker.caller();
-    // An unconfirmed retention may come into force at any time.
-    let (mut sure, mut before) = (true, Retention::default());
     while !maker.is_over() {
         madsim::time::sleep(pause(plan.workload.retention_ms_mean, &mut rng)).await;
         // Another retention would take longer than the clients have for their last answers.
@@ -119,9 +117,7 @@ pub async fn retention(maker: Maker) {
         };
         let first_of = |place: &Place| world.agents().iter().map(|(_, agent)| range(agent, *place).0).max();
         let firsts_before: Vec<_> = places.iter().map(first_of).collect();
-        let is_confirmed = set_retention(world, &mut caller, place, retention).await;
-        let alone = sure && before == Retention::default() && plan.workload.trim_ms_mean == 0;
-        (sure, before) = (sure && is_confirmed, retention);
+        set_retention(world, &mut caller, place, retention).await;
         // Long enough for the retention to take effect if nothing delays it.
         let aging_ms = if retention.age_ms_max > 0 { rng.random_range(4_000..=10_000) } else { 0 };
         madsim::time::sleep(Duration::from_millis(1_500 + aging_ms)).await;
@@ -138,20 +134,11 @@ pub async fn retention(maker: Maker) {
         if retention.age_ms_max > 0 && first_offset > world.lock().history[trimmed].trims_asked() {
             world.fired("retention_by_age");
         }
-        // All produce calls in flight may end up in one segment.
-        let largest = segment.max(plan.config.in_flight_bytes_max as u64) + plan.config.prewrite_bytes;
-        // Each node of a cluster makes its own batches, and so its own segments.
-        let alone = alone && plan.nodes == 1;
-        let trims_too = plan.faults.iter().any(|planned| planned.fault.kind() == "crash_in_trim");
-        if alone && sure && !trims_too && described.bytes < retention.bytes_max.saturating_sub(largest) {
-            let what = format!("retention by {retention:?} left only {} bytes", described.bytes);
-            world.complain("acked survives", what);
-        }
     }
 }
 
-/// Notes the retention and its answer. Returns whether the answer confirmed it.
-pub(super) async fn set_retention(world: &World, caller: &mut Caller, place: Place, retention: Retention) -> bool {
+/// Notes the retention and its answer.
+pub(super) async fn set_retention(world: &World, caller: &mut Caller, place: Place, retention: Retention) {
     let Retention { bytes_max, age_ms_max } = retention;
     let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
     world.lock().history.each_of(place.topic_id, |history| history.limits.push(limit.clone()));
@@ -160,7 +147,6 @@ pub(super) async fn set_retention(world: &World, caller: &mut Caller, place: Pla
         world.lock().history.each_of(place.topic_id, |history| history.limit_confirmed(now_ns()));
     }
     world.event(format!("retention {retention:?} of {}: {answer:?}", place.topic));
-    answer.is_ok()
 }
 
 /// Removes the retention for good.

@@ -97,7 +97,7 @@ impl BackupMachine {
     pub async fn restore(&self, plan: &Plan, world: &World) {
         let Some(target) = self.complete(plan, world).await else { return };
         if let Err(error) =
-            self.spawn(restore(target, self.disk.clone(), world.clone())).await.expect("the machine is up")
+            self.spawn(restore(target, self.disk.clone(), world.clone(), plan.seed)).await.expect("the machine is up")
         {
             world.complain("backup", format!("the last backup cannot be restored: {error}"));
         }
@@ -147,8 +147,12 @@ fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<Taken, BackupErro
     }
 }
 
-async fn restore(mut target: Target, disk: SimDisk, world: World) -> Result<(), String> {
+async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> Result<(), String> {
     seedlog_backup::verify(&mut target).await.map_err(|error| error.to_string())?;
+    // The offsets of a mirror's destination may have gaps.
+    if world.site() == 0 {
+        point_in_time::restore(&mut target, &world, seed).await.map_err(|error| error.to_string())?;
+    }
     let plan = seedlog_backup::plan(&mut target, None).await.map_err(|error| error.to_string())?;
     let disk: Arc<dyn seedlog_runtime::disk::Disk> = Arc::new(disk);
     let restored = plan.write(&disk, Path::new(RESTORED)).await.map_err(|error| error.to_string())?;

@@ -92,6 +92,11 @@ impl Caller {
         self.move_on();
     }
 
+    pub fn move_to(&mut self, node: u32) {
+        self.at = node;
+        self.client = None;
+    }
+
     /// The node of the last call.
     pub fn node(&self) -> u32 {
         self.at

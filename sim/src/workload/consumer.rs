@@ -47,14 +47,7 @@ pub async fn tail(maker: Maker) {
 }
 
 pub fn see(world: &World, client: u32, place: Place, record: Record) {
-    let applied = world.applied_end(place);
-    fetcher::belongs(world, client, place, &record);
-    if record.offset >= applied {
-        world.complain(
-            "one truth",
-            format!("client {client} read offset {}, but no node has applied more than {applied}", record.offset),
-        );
-    }
+    fetcher::check_record(world, client, place, &record);
     let mut world = world.lock();
     let at_ns = now_ns();
     world

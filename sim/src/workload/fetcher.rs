@@ -73,11 +73,24 @@ pub async fn read_old(maker: Maker, node: u32) {
 pub(super) fn check_trimmed(world: &World, client: u32, place: Place, error: &Error) {
     if let Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) = *error
         && asked < first
-        && asked >= world.starts_at(place)
+        && first > world.starts_at(place)
     {
-        let what =
-            format!("client {client} was told that offset {asked} of {place} is trimmed, and no node trimmed it");
+        let live = asked.max(world.starts_at(place));
+        let what = format!("client {client} was told that {place} starts at {first}, but offset {live} is not trimmed");
         world.complain("linearizable", what);
+    }
+}
+
+pub(super) fn failed_read(client: u32, place: Place, offset: u64, error: &Error) -> String {
+    format!("client {client} cannot read offset {offset} of {place}: {error}")
+}
+
+/// Complains if a node could not read its log, although no disk had a fault.
+pub(super) fn check_failed_read(world: &World, called_ns: u64, what: String, error: &Error) {
+    if matches!(error, Error::Server(ApiError::Internal { .. })) && world.is_healthy_since(called_ns) {
+        world.complain("acked survives", format!("in a healthy cluster, {what}"));
+    } else if error.out_of_range().is_none() {
+        world.lock().trace.event(now_ns(), what);
     }
 }
 
@@ -126,7 +139,10 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
             if let Start::Offset(asked) = fetch.start
                 && asked != first
             {
-                world.complain("in order", format!("client {number} asked for offset {asked} and got {first}"));
+                world.complain(
+                    "in order",
+                    format!("client {number} asked for offset {asked} of {place} and got {first}"),
+                );
             }
             if records.len() > fetch.records_max as usize {
                 let what = format!("{} records, at most {} were asked for", records.len(), fetch.records_max);
@@ -141,6 +157,9 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
         Err(error) => {
             sent_away(world, number, place, &error);
             check_trimmed(world, number, place, &error);
+            if let Start::Offset(offset) = fetch.start {
+                check_failed_read(world, called_ns, failed_read(number, place, offset, &error), &error);
+            }
             let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error else { return None };
             let asked_ns = fetch.wait.as_nanos() as u64;
             // Otherwise the record existed and was trimmed.
@@ -164,12 +183,16 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
 /// Notes the records that a client read, and returns their append times.
 pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record>) -> Vec<i64> {
     let at_ns = now_ns();
-    records.iter().for_each(|record| belongs(world, client, place, record));
+    if let Some((first, last)) = records.first().zip(records.last()) {
+        let offsets = first.offset..last.offset + 1;
+        world.lock().trace.event(at_ns, format!("client {client} reads offsets {offsets:?} of {place}"));
+    }
+    records.iter().for_each(|record| check_record(world, client, place, record));
     let mut times = Vec::new();
     let mut expected = None;
     for Record { offset, value, append_time_ms, .. } in records {
         if expected.is_some_and(|expected| expected != offset) {
-            let what = format!("client {client} got offset {offset} where {expected:?} was next");
+            let what = format!("client {client} got offset {offset} of {place} where {expected:?} was next");
             world.complain("in order", what);
         }
         expected = Some(offset + 1);
@@ -179,9 +202,12 @@ pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record
     times
 }
 
-/// Complains if the record names another partition.
-pub(super) fn belongs(world: &World, client: u32, place: Place, record: &Record) {
+/// Complains if the record differs from the committed one.
+pub(super) fn check_record(world: &World, client: u32, place: Place, record: &Record) {
     if record.partition != place.partition {
         world.complain("topics", format!("client {client} read {place}, and got partition {}", record.partition));
     }
+    world.verify("one truth", format_args!("client {client} read offset {} of {place}", record.offset), |model| {
+        model.partition(place)?.check_record(record)
+    });
 }

@@ -97,7 +97,7 @@ impl Member {
             if let Some(topic) = found
                 && let Ok(consumer) = cluster::find_topic(*client, plan, topic).consumer(group, options.clone()).await
             {
-                world.event(format!("consumer {client} joins {group}"));
+                world.event(format!("consumer {client} joins group {group}"));
                 return Life { member: self, group, topic, consumer, polled: None, revoked_in: None };
             }
             madsim::time::sleep(POLL_EVERY).await;
@@ -125,14 +125,17 @@ impl Life<'_> {
                 world.event(format!("consumer {client}: {error}"));
                 sent_away(world, *client, self.topic, &error);
                 if !error.is_passing() && error.out_of_range().is_none() {
-                    world.complain("groups", format!("consumer {client} of {group} has ended: {error}"));
+                    world.complain("groups", format!("consumer {client} of group {group} has ended: {error}"));
                 }
                 return;
             }
         };
         let Some(first) = records.first() else { return self.changed() };
         let (place, offset) = (self.topic.with(first.partition), first.offset);
-        world.event(format!("consumer {client} gets {} records from offset {offset} of {place}", records.len()));
+        world.event(format!(
+            "consumer {client} of group {group} gets {} records from offset {offset} of {place}",
+            records.len()
+        ));
         let first_offset = world.starts_at(place);
         let (reached, processed) = {
             let groups = &world.lock().groups;
@@ -140,7 +143,10 @@ impl Life<'_> {
         };
         reached.unwrap_or_else(|what| world.complain("groups", format!("consumer {client}: {what}")));
         if group == PATIENT && offset < processed {
-            world.complain("groups", format!("consumer {client} gets offset {offset} of {place} a second time"));
+            world.complain(
+                "groups",
+                format!("consumer {client} of group {group} gets offset {offset} of {place} a second time"),
+            );
         }
         let taken = if rng.random_bool(0.1) { rng.random_range(0..records.len()) } else { records.len() };
         records.get(taken).into_iter().for_each(|record| self.consumer.put_back(record));
@@ -150,8 +156,7 @@ impl Life<'_> {
 
     fn changed(&mut self) {
         let (Member { client, world, .. }, partitions) = (self.member, self.consumer.partitions());
-        world.event(format!("consumer {client} has the partitions {partitions:?}"));
-        world.observe_groups();
+        world.event(format!("consumer {client} of group {} has the partitions {partitions:?}", self.group));
         if partitions.is_empty() {
             self.revoked_in = Some(world.term());
         } else if self.revoked_in.take().is_some_and(|term| term > 0 && term < world.term()) {
@@ -184,7 +189,7 @@ pub async fn caught_up(plan: Plan, world: World, pause_max: Duration) {
             }
         };
         let Ok(now) = clock::timeout(pause_max, changed).await else {
-            return world.complain("groups", "after heal the group did not commit all records in time");
+            return world.complain("groups", format!("after heal, group {WORKERS} did not commit all records in time"));
         };
         last = Some(now);
     }
@@ -193,10 +198,13 @@ pub async fn caught_up(plan: Plan, world: World, pause_max: Duration) {
 
 async fn committed(caller: &mut Caller, plan: &Plan, world: &World) -> Option<Vec<(Place, u64)>> {
     let topic = world.lock().history.find((plan.topic_of_groups(), 0))?;
+    let called_ns = now_ns();
     let found = caller.client().topic(topic.topic).committed(WORKERS).await.inspect_err(|_| caller.failed()).ok()?;
     let checked = |found: seedlog_client::GroupPartition| {
         let (place, offset) = (topic.with(found.partition), found.offset.unwrap_or(0));
-        let reached = world.lock().groups.reaches(WORKERS, place, offset, found.first_offset);
+        check_committed(world, WORKERS, place, called_ns, found.offset.map(u64::cast_signed));
+        let first_offset = world.starts_at(place);
+        let reached = world.lock().groups.reaches(WORKERS, place, offset, first_offset);
         reached.unwrap_or_else(|what| world.complain("groups", format!("by its committed offset, {what}")));
         (place, offset)
     };

@@ -19,6 +19,8 @@ struct Here {
 
 pub struct MirrorMachine {
     node: NodeHandle,
+    /// A second mirror of the same source, which is never killed.
+    competitor: Option<NodeId>,
     here: Arc<Here>,
 }
 
@@ -36,7 +38,13 @@ impl MirrorMachine {
         let ip = "10.50.0.1".parse().expect("an address");
         let living = here.clone();
         let node = Handle::current().create_node().name("mirror").ip(ip).init(move || living.clone().live()).build();
-        MirrorMachine { node, here }
+        let competitor = mirroring.has_competitor.then(|| {
+            let machine = Handle::current().create_node().name("competing mirror").ip([10, 50, 0, 3].into()).build();
+            drop(machine.spawn(here.clone().live()));
+            world.fired("mirrors_competed");
+            machine.id()
+        });
+        MirrorMachine { node, competitor, here }
     }
 
     pub fn id(&self) -> NodeId {
@@ -112,7 +120,7 @@ impl MirrorMachine {
     }
 
     pub fn end(&self) {
-        Handle::current().kill(self.id());
+        self.competitor.into_iter().chain([self.id()]).for_each(|machine| Handle::current().kill(machine));
     }
 }
 
@@ -157,7 +165,11 @@ impl Here {
         let destination = cluster::find(MIRROR, &self.destination).topic(topic);
         let Ok(copy) = destination.info().await else { return };
         if self.world.living().iter().any(|place| copy.mirror_of.ends_with(&format!("/{}", place.topic_id))) {
-            return self.world.complain("mirror", format!("the mirror takes the source of {copy:?} for deleted"));
+            // The other mirror may just have replaced the copy.
+            if !self.source.mirror.as_ref().is_some_and(|mirroring| mirroring.has_competitor) {
+                self.world.complain("mirror", format!("the mirror takes the source of {copy:?} for deleted"));
+            }
+            return;
         }
         let deleted = destination.topic_id(copy.id).delete_topic().await.map(drop);
         self.world.event(format!("mirror: the operator deletes the copy of {topic}: {deleted:?}"));
@@ -185,7 +197,8 @@ impl Here {
             there.calls(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
         }
         // The checks of the source also know the records that it has trimmed.
-        fetcher::note(world, MIRROR, place, copy.records);
+        let copied = copy.records.into_iter().map(|record| Record { term: 0, append_time_ms: 0, ..record });
+        fetcher::note(world, MIRROR, place, copied.collect());
     }
 
     /// Returns when the destination has the committed offsets of the source.

@@ -22,6 +22,8 @@ mod local;
 mod members;
 #[cfg(madsim)]
 pub mod mirror;
+#[cfg(madsim)]
+mod point_in_time;
 mod producer;
 mod reader;
 #[cfg(madsim)]
@@ -142,12 +144,13 @@ fn sent_away(world: &World, client: u32, place: Place, error: &Error) {
         world.complain("one truth", format!("the tail of client {client} in {place} says: {error}"));
     }
     if let Error::BadAnswer { what } = error {
-        world.complain("in order", format!("client {client} got {what}"));
+        world.complain("in order", format!("in {place}, client {client} got {what}"));
     }
     if let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error
         && (first..next).contains(&asked)
     {
-        let what = format!("client {client} was told that offset {asked} is out of the range {first}..{next}");
+        let what =
+            format!("client {client} was told that offset {asked} of {place} is out of the range {first}..{next}");
         world.complain("linearizable", what);
     }
 }
@@ -178,6 +181,9 @@ const KAFKA_READERS: u32 = 660;
 const MEMBERS: u32 = 670;
 #[cfg(madsim)]
 const CROWD: u32 = 652;
+const KAFKA_OPERATOR: u32 = 654;
+const KAFKA_CONSUMERS: u32 = 620;
+const SHORT_SESSIONS: u32 = 630;
 pub const MIRROR: u32 = 700;
 const BACKUP: u32 = 850;
 const ADMIN: u32 = 900;
@@ -340,6 +346,15 @@ impl Clients {
             }
             if plan.limits.exact_topics {
                 writing.push(self.admin.spawn(lasting(anywhere(CROWD + 1)).write(kafka::crowd::exceed_topics)));
+            }
+            if plan.workload.kafka_operator {
+                writing.push(self.admin.spawn(lasting(busy(KAFKA_OPERATOR)).write(kafka::operator::work)));
+            }
+            for client in (KAFKA_CONSUMERS..).take(plan.workload.kafka_consumers as usize) {
+                reading.push(self.admin.spawn(lasting(busy(client)).read(kafka::consumer::consume)));
+            }
+            for client in (SHORT_SESSIONS..).take(plan.workload.short_sessions as usize) {
+                reading.push(self.admin.spawn(lasting(busy(client)).read(kafka::short_session::work)));
             }
             let [workers, patient, kafka] = &self.members;
             let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
@@ -552,10 +567,20 @@ fn client_with(site: u32, node: u32, options: Options) -> Client {
 
 /// Notes the answer to a call.
 fn said(world: &World, client: u32, place: Place, called_ns: u64, said: Said) {
+    world.verify("linearizable", format_args!("client {client} asked for {} of {place}", said.question()), |model| {
+        model.partition(place)?.check_response(called_ns, &said)
+    });
     let mut world = world.lock();
     let returned_ns = now_ns();
     world.trace.event(returned_ns, format!("client {client} is told {said:?} of {place}"));
     world.history[place].calls.push(Call { client, called_ns, returned_ns, said });
+}
+
+/// Compares the response to a request for a group's offset with the model.
+fn check_committed(world: &World, group: &str, place: Place, called_ns: u64, offset: Option<i64>) {
+    world.verify("groups", format_args!("a client asked what group {group} has committed for {place}"), |model| {
+        model.group(group).explains(called_ns, offset, |group| group.as_ref()?.offsets.get(&place.to_string()).copied())
+    });
 }
 
 /// Binds a client to a partition, and to the id of its topic. Calls to `default` name nothing, as those of the book.

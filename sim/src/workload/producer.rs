@@ -1,6 +1,7 @@
 //! Producers that do not retry: after an unknown outcome they continue with the next record.
 
 use super::*;
+use crate::history::show;
 use seedlog_runtime::rng::keyed;
 use tokio::sync::mpsc;
 
@@ -190,7 +191,9 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
         Err(error) if error.outcome() == Certainty::NotWritten => Outcome::Refused,
         Err(_) => Outcome::Unknown,
     };
-    world.event(format!("producer {client} call {call}: {answer:?}"));
+    let offsets =
+        answer.iter().map(|it| format!(", offsets {}..{}", it.first_offset, it.first_offset + u64::from(it.count)));
+    world.event(format!("producer {client} call {call}: {answer:?}{}", offsets.collect::<String>()));
     let (place, count) = (call.place, world.lock().history[call].values.len());
     match answer {
         Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {
@@ -215,6 +218,9 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
         }
         _ => {}
     }
+    if let Ok(produced) = answer {
+        check_ack(world, client, call, produced.first_offset);
+    }
     let earlier = world.lock().history[call].outcome.clone();
     match (earlier, answer) {
         (Outcome::Acked { first_offset, .. }, Ok(again)) if again.first_offset != first_offset => {
@@ -224,4 +230,18 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
         (Outcome::Acked { .. }, _) => {}
         _ => world.lock().history[call].outcome = outcome,
     }
+}
+
+/// An acknowledged batch must be committed at its offset.
+fn check_ack(world: &World, client: u32, call: CallId, offset: u64) {
+    let Some(value) = world.lock().history[call].values.first().cloned() else { return };
+    world.verify("acked survives", format_args!("client {client} got offset {offset} for its call {call}"), |model| {
+        match model.partition(call.place)?.records.get(&offset) {
+            Some(committed) if committed.record.value == value => Ok(()),
+            Some(committed) => {
+                Err(format!("it sent {}, and the log has {}", show(&value), show(&committed.record.value)))
+            }
+            None => Err("no record is committed there".to_owned()),
+        }
+    });
 }

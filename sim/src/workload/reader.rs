@@ -48,7 +48,7 @@ pub async fn read_all(plan: Plan, world: World) {
 
 async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): (u64, u64)) {
     let (mut caller, mut rng) = (Caller::new(plan, READER).at(place), keyed(0, &["reader".into()]));
-    let (first, last) = read(&mut caller, &world, &mut rng, (first, next)).await;
+    let (first, last) = read(&mut caller, &world, &mut rng, place, (first, next)).await;
     let last = last.into_iter().map(|(record, at_ns)| {
         let Record { offset, value, append_time_ms, .. } = record;
         Seen { client: READER, offset, value: value.to_vec(), append_time_ms, at_ns }
@@ -66,7 +66,8 @@ pub async fn read_copy(plan: &Plan, world: &World, number: u32) {
     for place in world.living() {
         let range = world.lock().history[place].last_range;
         let mut rng = keyed(0, &["copy".into(), u64::from(number).into()]);
-        let (first_offset, records) = read(&mut Caller::of(plan, number).at(place), world, &mut rng, range).await;
+        let (first_offset, records) =
+            read(&mut Caller::of(plan, number).at(place), world, &mut rng, place, range).await;
         let copied = records.into_iter().map(|(record, _)| {
             let Record { offset, term, append_time_ms, value, .. } = record;
             Copied { offset, term, append_time_ms, value: value.to_vec() }
@@ -81,32 +82,40 @@ async fn read(
     caller: &mut Caller,
     world: &World,
     rng: &mut ChaCha12Rng,
+    place: Place,
     (mut first, next): (u64, u64),
 ) -> (u64, Vec<(Record, u64)>) {
     let mut read = Vec::new();
     while first + (read.len() as u64) < next {
-        let start = Start::Offset(first + read.len() as u64);
+        let offset = first + read.len() as u64;
+        let start = Start::Offset(offset);
+        let called_ns = now_ns();
         let fetch = Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO };
         match caller.client().fetch(fetch).await {
-            Ok(records) => read.extend(records.into_iter().map(|record| (record, now_ns()))),
+            Ok(records) => {
+                records.iter().for_each(|record| fetcher::check_record(world, READER, place, record));
+                read.extend(records.into_iter().map(|record| (record, now_ns())));
+            }
             Err(error) => match error.out_of_range() {
                 // The retention had already started this trim before it was removed.
-                Some(range) if first + (read.len() as u64) < range.start => {
+                Some(range) if offset < range.start => {
+                    fetcher::check_trimmed(world, READER, place, &error);
                     read.clear();
                     first = range.start;
                 }
-                _ => again(world, rng, caller, error).await,
+                // If the network loses messages, a call may find no connection.
+                _ => {
+                    let what = fetcher::failed_read(READER, place, offset, &error);
+                    world.lock().failed_reads.insert(place, what.clone());
+                    fetcher::check_failed_read(world, called_ns, what, &error);
+                    caller.failed();
+                    madsim::time::sleep(backoff(rng)).await;
+                }
             },
         }
     }
+    world.lock().failed_reads.remove(&place);
     (first, read)
-}
-
-/// If the network loses messages, a call may find no connection.
-async fn again(world: &World, rng: &mut ChaCha12Rng, caller: &mut Caller, error: seedlog_client::Error) {
-    world.event(format!("reader: {error}"));
-    caller.failed();
-    madsim::time::sleep(backoff(rng)).await;
 }
 
 pub async fn read_damaged(plan: Plan, world: World, node: u32) {
@@ -127,28 +136,35 @@ async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, o
                     let Some(seen) = expected.get(at) else { break };
                     if (record.offset, &record.value[..]) != (seen.offset, &seen.value[..]) {
                         let (found, value) = (show(&record.value), show(&seen.value));
-                        let what =
-                            format!("after a bit flipped, offset {} has {found} instead of {value}", seen.offset);
+                        let what = format!(
+                            "after a bit flipped, offset {} of {place} has {found} instead of {value}",
+                            seen.offset
+                        );
                         return world.complain("one truth", what);
                     }
                     at += 1;
                 }
             }
             Err(error) if error.out_of_range().is_some() => {
-                let what = format!("after a bit flipped, offset {} is gone: {error}", expected[at].offset);
+                let what = format!("after a bit flipped, offset {} of {place} is gone: {error}", expected[at].offset);
                 return world.complain("acked survives", what);
             }
-            // The read was refused, as it should be, or the network failed.
-            Err(error) => {
+            Err(error @ Error::Server(_)) => {
                 world.event(format!("reader: {error}"));
                 refusals += 1;
+            }
+            // A failure of the network says nothing about the bit.
+            Err(_) => {
+                caller.failed();
+                madsim::time::sleep(Duration::from_millis(100)).await;
             }
         }
     }
     if at == expected.len() {
         world.fired("rot_harmless");
     } else if others {
-        let what = format!("offset {} of node {node} has a flipped bit and is not repaired", expected[at].offset);
+        let what =
+            format!("offset {} of {place} on node {node} has a flipped bit and is not repaired", expected[at].offset);
         world.complain("liveness", what);
     } else {
         world.fired("rot_unread");

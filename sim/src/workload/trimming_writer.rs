@@ -31,8 +31,6 @@ pub async fn work(mut maker: Maker) {
         if !admin::noted(&world, place, first_offset, trim).await {
             continue;
         }
-        // The history must have the new start before the limit.
-        world.starts_at(place);
         maker.pause().await;
         let retention = Retention { bytes_max: kept * bytes_max_of([bytes]), age_ms_max: 0 };
         admin::set_retention(&world, &mut caller, place, retention).await;

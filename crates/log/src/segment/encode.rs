@@ -1,6 +1,7 @@
 //! Encodes a batch of entries for the `.store` file.
 
 use crate::error::WriteError;
+use crate::probes::WrittenEntry;
 use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX, padded,
 };
@@ -8,6 +9,7 @@ use crate::segment::index::Row;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::Entry;
 use bytes::{BufMut as _, Bytes, BytesMut};
+use seedlog_runtime::probe;
 
 /// From this length on, a payload is a part of its own. A copy of a shorter one costs less than a further part.
 const SHARED_FROM_BYTES: usize = 4 << 10;
@@ -70,7 +72,9 @@ pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> 
             batch: place.number,
             payload_crc: entry.payload.crc(),
         };
-        fold.apply_step(entry, step);
+        let previous = fold.last;
+        let outcome = fold.apply_step(entry, step);
+        probe(|| WrittenEntry { previous, entry: entry.clone(), outcome, state: fold.state.clone() });
         rows.push(Row::new(position, header.placement));
         bytes.put_slice(&header.encode(place.salt, position));
         if is_shared(&entry) {

@@ -11,8 +11,9 @@ use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeCo
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
-use seedlog_log::{BadPayload, Checkpoint, Entry, Outcome, PartitionId};
+use seedlog_log::{AppliedUpTo, BadPayload, Checkpoint, Entry, Outcome, PartitionId};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::probe;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -59,6 +60,7 @@ impl StateMachine {
     /// log.
     pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: Progress) -> StateMachine {
         let start = Some(start).filter(|start| start.last.is_some());
+        probe(|| AppliedUpTo(applied.last));
         progress.publish(Applied::from(&applied), []);
         let state = Arc::new(Mutex::new(applied));
         StateMachine {
@@ -87,6 +89,7 @@ impl StateMachine {
         // openraft's own tests of a state machine leave gaps between the indexes.
         assert!(Some(entry.id) > applied.last, "entry {} is applied after {:?}", entry.id, applied.last);
         let step = applied.state.decide(entry)?;
+        probe(|| AppliedUpTo(Some(entry.id)));
         self.grown.push(step.placement.partition);
         Ok(applied.apply_step(entry, step))
     }
@@ -153,6 +156,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
         self.store.install(snapshot.clone()).await?;
         self.current.advance(snapshot.clone());
+        probe(|| AppliedUpTo(snapshot.last));
         *self.state() = snapshot.clone();
         self.progress.publish(Applied::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
         Ok(())

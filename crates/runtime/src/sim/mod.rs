@@ -8,6 +8,7 @@ mod buggify;
 mod calls;
 mod identities;
 mod messages;
+mod probes;
 mod skew;
 mod sleep;
 mod udp;
@@ -23,6 +24,7 @@ pub use calls::{
 pub use identities::{caller, set_identities};
 pub use madsim::task::NodeId;
 pub use messages::{Message, observe_messages};
+pub use probes::observe_probes;
 pub use skew::{Skew, set_skew};
 pub use udp::{Datagram, observe_datagrams, set_udp_duplication, set_udp_muted};
 pub use versions::{Call, Versions, set_versions};
@@ -35,6 +37,7 @@ pub(crate) use calls::{
     note_oversized, perhaps_flipped, twin,
 };
 pub(crate) use messages::message;
+pub(crate) use probes::probe_observer;
 pub(crate) use skew::skew_here;
 pub(crate) use sleep::sleep_world;
 pub(crate) use udp::{datagram, udp_copies_here};

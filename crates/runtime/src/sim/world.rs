@@ -5,6 +5,7 @@ use super::buggify::Buggify;
 use super::calls::Calls;
 use super::identities::Identities;
 use super::messages::Observer;
+use super::probes::ProbeObserver;
 use super::skew::NodeClock;
 use super::udp::DatagramObserver;
 use super::versions::Versions;
@@ -22,6 +23,7 @@ pub struct World {
     pub udp_duplication: f64,
     pub datagrams: Option<DatagramObserver>,
     pub messages: Option<Observer>,
+    pub probes: BTreeMap<NodeId, ProbeObserver>,
     pub calls: Calls,
     pub buggify: Buggify,
     pub versions: Option<Rc<dyn Versions>>,

@@ -1,8 +1,8 @@
 //! `cargo sim bugs`: measures how many seeds it takes to catch each planted bug, and which check catches it.
 
 mod matrix;
-mod switch;
-mod tree;
+pub mod switch;
+pub mod tree;
 
 use super::shrink::shrink_with;
 use super::{Size, build, commit, jobs, say, write};
@@ -33,6 +33,9 @@ pub struct BugsArgs {
     /// Build without optimisation: the build is faster, the runs are slower
     #[arg(long)]
     unoptimised: bool,
+    /// Build as for `cargo sim-fast`, which pays off for dozens of bugs
+    #[arg(long, conflicts_with = "unoptimised")]
+    fast: bool,
     /// Do not write sim/bugs/MATRIX.md
     #[arg(long)]
     no_matrix: bool,
@@ -50,18 +53,26 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let mut wanted = chosen(&bugs, &args.only)?;
     let file = root.join("sim/bugs/MATRIX.md");
     let tree = Tree::new(&root, &root.join("target/bugs"))?;
-    let how = if args.unoptimised { build::How::Unoptimised } else { build::How::Usual };
+    let how = match args {
+        BugsArgs { unoptimised: true, .. } => build::How::Unoptimised,
+        BugsArgs { fast: true, .. } => build::How::Fast,
+        _ => build::How::Usual,
+    };
     let build = || build::build(&tree.path, how, build::CompilerOutput::IfItFails);
     // The shared build has all bugs, so that it serves the next selection, too.
-    let several = wanted.len() > 1;
-    let switched = if several { tree.with_switch(bugs.iter().map(|bug| &*bug.patch))? } else { Vec::new() };
+    let switched = if wanted.len() > 1 {
+        let variants = bugs.iter().map(|bug| tree.patched(&bug.patch));
+        tree.with_switch(&variants.collect::<Result<Vec<_>, _>>()?)?
+    } else {
+        BTreeSet::new()
+    };
     let shared = if switched.is_empty() { None } else { Some(build()?) };
     // The builds of the other bugs replace the shared one.
-    wanted.sort_by_key(|bug| !switched.contains(&&*bug.patch));
+    wanted.sort_by_key(|bug| !switched.contains(&bug.name));
     let mut all_caught = true;
     for bug in wanted {
         let program = match &shared {
-            Some(shared) if switched.contains(&&*bug.patch) => switch::on(shared, &bug.name)?,
+            Some(shared) if switched.contains(&bug.name) => switch::on(shared, &bug.name)?,
             _ => tree.with(&bug.patch).and_then(|()| build())?,
         };
         let measured = measure(bug, &program, args)?;

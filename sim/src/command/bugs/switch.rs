@@ -103,6 +103,13 @@ pub fn on(program: &Path, bug: &str) -> Result<PathBuf, String> {
     Ok(named)
 }
 
+/// The bug whose body is the last one to begin at or before `line` of a switched source.
+pub fn name_before(source: &str, line: usize) -> Option<&str> {
+    let names =
+        source.lines().take(line).filter_map(|line| line.split_once("program.ends_with(\"")?.1.split('"').next());
+    names.last()
+}
+
 /// An expression that needs nothing from its crate.
 fn is_on(bug: &str) -> String {
     let is_named = format!("std::env::current_exe().is_ok_and(|program| program.ends_with({bug:?}))");

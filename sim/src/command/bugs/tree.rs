@@ -12,6 +12,12 @@ pub struct Tree {
     pub path: PathBuf,
 }
 
+/// A planted bug or a mutant: the files that it changes, with their new text.
+pub struct Variant {
+    pub name: String,
+    pub files: BTreeMap<PathBuf, String>,
+}
+
 /// The root of the current git work tree.
 pub fn root() -> Result<PathBuf, String> {
     let root = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
@@ -43,31 +49,32 @@ impl Tree {
 
     /// Copies the current tree and applies this patch.
     pub fn with(&self, patch: &Path) -> Result<(), String> {
-        self.refresh(&self.patched(patch)?)
+        self.refresh(&self.patched(patch)?.files)
     }
 
-    /// Copies the current tree and puts the patches behind a switch. Returns those that allow this.
-    pub fn with_switch<'a>(&self, patches: impl Iterator<Item = &'a Path>) -> Result<Vec<&'a Path>, String> {
-        let (mut files, mut switched) = (BTreeMap::new(), Vec::new());
-        for patch in patches {
-            let (bug, mut changes) = (patch.file_stem().unwrap_or_default().to_string_lossy(), Vec::new());
-            for (file, patched) in self.patched(patch)? {
-                let original = Switched::new(&read(&self.root.join(&file))?);
-                changes.push(original.change(&bug, &patched).map(|change| (file, original, change)));
+    /// Copies the current tree and puts the variants behind a switch. Returns the names of those that allow this.
+    pub fn with_switch(&self, variants: &[Variant]) -> Result<BTreeSet<String>, String> {
+        let mut files = BTreeMap::new();
+        let mut switched = BTreeSet::new();
+        for variant in variants {
+            let mut changes = Vec::new();
+            for (file, patched) in &variant.files {
+                let original = Switched::new(&read(&self.root.join(file))?);
+                changes.push(original.change(&variant.name, patched).map(|change| (file.clone(), original, change)));
             }
             if let Some(changes) = changes.into_iter().collect::<Option<Vec<_>>>() {
                 changes
                     .into_iter()
                     .for_each(|(file, original, change)| files.entry(file).or_insert(original).add(change));
-                switched.push(patch);
+                switched.insert(variant.name.clone());
             }
         }
         self.refresh(&files.into_iter().map(|(file, switched)| (file, switched.source())).collect())?;
         Ok(switched)
     }
 
-    /// The files that the patch changes, with their new text.
-    fn patched(&self, patch: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+    /// The variant has the name of the patch's file.
+    pub fn patched(&self, patch: &Path) -> Result<Variant, String> {
         let scratch = tempfile::tempdir().map_err(|error| format!("a temporary directory: {error}"))?;
         let (scratch, text) = (scratch.path(), read(patch)?);
         let files: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
@@ -75,7 +82,9 @@ impl Tree {
         // Without a repository of its own, git would apply the patch to a surrounding one.
         git(scratch, &["init", "--quiet"])?;
         run("git", scratch, &["apply".as_ref(), patch.as_os_str()])?;
-        files.into_iter().map(|file| Ok((file.into(), read(&scratch.join(file))?))).collect()
+        let files = files.into_iter().map(|file| Ok((file.into(), read(&scratch.join(file))?)));
+        let name = patch.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        Ok(Variant { name, files: files.collect::<Result<_, String>>()? })
     }
 
     /// Makes the copy equal to the current tree, except for the files in `changed`.
@@ -104,7 +113,7 @@ impl Tree {
     }
 }
 
-fn read(file: &Path) -> Result<String, String> {
+pub fn read(file: &Path) -> Result<String, String> {
     std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
 }
 

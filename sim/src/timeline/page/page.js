@@ -9,6 +9,7 @@
     fault: ["#b3541e", true], crash: ["#d11f2e", true], start: ["#2a9d4a", true], complaint: ["#d11f2e", true],
     call: ["#8aa4c8", true], ack: ["#2f7de1", true], failure: ["#c77d0a", true], read: ["#7fb58a", false],
     admin: ["#9467bd", true], disk: ["#a9a9a9", false],
+    commit: ["#1b8a8f", false], storage: ["#8a5a00", true], log: ["#555c66", true],
     append: ["#3a6ea5", true], "append answer": ["#9bb8d3", false], heartbeat: ["#c9c9c9", false],
     election: ["#c2278d", true], peer: ["#6d5bd0", true], client: ["#8c8c8c", false],
   };
@@ -21,7 +22,7 @@
 
   // All items that can be selected, in the order of time.
   const items = [
-    ...data.events.map(([time, lane, kind, text]) => ({ time, lane, kind, text, type: "event" })),
+    ...data.events.map(([time, lane, kind, text, named]) => ({ time, lane, kind, text, named, type: "event" })),
     ...data.messages.map(([time, arrived, lane, to, kind, text]) => ({ time, arrived, lane, to, kind, text, type: "message" })),
     ...data.bands.map(([time, until, lane, kind, text]) => ({ time, until, lane, kind, text, type: "band" })),
   ].sort((one, other) => one.time - other.time);
@@ -29,11 +30,14 @@
   const isNode = (lane) => data.nodes.includes(lane);
   const hidden = { kinds: new Set(), lanes: new Set() };
   let word = "", view = { from: 0, to: data.end }, drawn = [], kept = null, queued = false;
+  // The events that touched the record or group that the user follows.
+  let followed = null;
 
   const escaped = (text) => text.replace(/[&<>"]/g, (c) => `&#${c.charCodeAt(0)};`);
   const seconds = (ns, digits = 6) => (ns / S).toFixed(digits);
   const colour = (item) => (item.type === "band" ? BANDS : KINDS)[item.kind]?.[0] ?? "#888";
-  const isShown = (item) => !hidden.kinds.has(item.kind) && !hidden.lanes.has(item.lane) && !(item.type === "message" && hidden.lanes.has(item.to))
+  const isSelected = (item) => followed && item.type !== "band" ? followed.has(item) : !hidden.kinds.has(item.kind);
+  const isShown = (item) => isSelected(item) && !hidden.lanes.has(item.lane) && !(item.type === "message" && hidden.lanes.has(item.to))
     && (item.type === "band" || word === "" || item.text.toLowerCase().includes(word));
   const isInView = (item) => item.time <= view.to && (item.until ?? item.arrived ?? item.time) >= view.from;
   const told = (item) => {
@@ -41,6 +45,31 @@
     const when = item.type === "band" ? `${seconds(item.time)} … ${seconds(item.until)} s` : `${seconds(item.time)} s`;
     return [when, who, `${item.kind}${item.text ? ": " + item.text : ""}`];
   };
+
+  // The same rules as `touching` in story/mod.rs.
+  function touching(text) {
+    const place = text.match(/[\w.-]+#\d+(\/\d+)?/)?.[0];
+    const group = text.match(/group ([^\s,]+)/)?.[1];
+    const offset = Number(text.match(/offset (\d+)/)?.[1]);
+    const has = (range, number) => range && range.start <= number && number < range.end;
+    const entries = [];
+
+    return new Set(items.filter(({ type, kind, named, text }) => {
+      if (type !== "event" || kind === "disk" || kind === "complaint") return false;
+      if (named.group) return named.group === group;
+      if (!named.place) return kind === "storage" && entries.some((index) => has(named.entries, index));
+      if (named.place !== place) return kind === "commit" && named.place === place?.split("/")[0];
+      if (Number.isNaN(offset) || !named.offsets) return kind === "commit";
+      if (has(named.offsets, offset) && named.entries && !text.includes(" trims ")) entries.push(named.entries.start);
+      return has(named.offsets, offset) || (kind === "commit" && named.offsets.end === offset && !text.includes(" appends "));
+    }));
+  }
+
+  function follow(text) {
+    at("follow").value = text;
+    followed = text.trim() ? touching(text) : null;
+    look(0, data.end);
+  }
 
   function layout() {
     const lanes = data.lanes.map((_, lane) => lane).filter((lane) => !hidden.lanes.has(lane));
@@ -203,6 +232,9 @@
   at("out").onclick = () => closer(2);
   at("whole").onclick = () => look(0, data.end);
   at("to-violation").onclick = toViolation;
+  at("follow").oninput = (event) => follow(event.target.value);
+  at("follow-violation").onclick = () => follow(data.subject);
+  at("follow-violation").hidden = !data.subject;
   at("search").oninput = (event) => { word = event.target.value.toLowerCase(); redraw(); };
   addEventListener("keydown", (event) => {
     if (event.target.tagName === "INPUT" && event.target.type === "search") return;

@@ -7,7 +7,6 @@ use seedlog_client::kafka::messages::{
     IncrementalAlterConfigsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetToCommit,
     Resource,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 const MESSAGE_BYTES: &str = "max.message.bytes";
 /// No other client changes these settings. Each accepts the numbers from [`VALUE_MIN`] on.
@@ -17,44 +16,14 @@ const VALUE_MIN: i64 = 8 << 20;
 /// Above the record limit of a simulated node, and below its batch limit.
 const LARGE_RECORD_BYTES: usize = 17 << 10;
 
-/// What a setting or a committed offset may be. `None` means that it is not set.
-#[derive(Debug, Default)]
-struct Register {
-    acknowledged: Option<i64>,
-    /// A change with an unknown outcome may take effect at any later time.
-    in_doubt: BTreeSet<Option<i64>>,
-}
-
-impl Register {
-    fn note(&mut self, value: Option<i64>, is_acknowledged: bool) {
-        if is_acknowledged {
-            self.acknowledged = value;
-        } else {
-            self.in_doubt.insert(value);
-        }
-    }
-
-    fn allows(&self, value: Option<i64>) -> bool {
-        self.acknowledged == value || self.in_doubt.contains(&value)
-    }
-}
-
 struct Admin {
     maker: Maker,
     session: Session,
-    settings: BTreeMap<&'static str, Register>,
     group: String,
-    offset: Register,
 }
 
 pub async fn work(maker: Maker) {
-    let mut admin = Admin {
-        session: Session::new(&maker),
-        settings: SETTINGS.map(|name| (name, Register::default())).into(),
-        group: format!("admin-{}", maker.client),
-        offset: Register::default(),
-        maker,
-    };
+    let mut admin = Admin { session: Session::new(&maker), group: format!("admin-{}", maker.client), maker };
     while !admin.maker.is_over() {
         if admin.maker.rng.random_bool(0.7) {
             admin.change_setting().await;
@@ -98,28 +67,43 @@ impl Admin {
             value: value.map(|value| value.to_string()),
         };
         let resources = vec![ByResource { resource: self.resource(), configs: vec![change] }];
+        let called_ns = now_ns();
         let response = self.session.call(IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
 
-        let is_acknowledged = self.succeeded("IncrementalAlterConfigs", response.map(|it| it.resources[0].error));
-        self.settings.entry(name).or_default().note(value, is_acknowledged);
+        if self.succeeded("IncrementalAlterConfigs", response.map(|it| it.resources[0].error)) {
+            self.check_setting(name, called_ns, value.map(|value| value.to_string()));
+        }
+    }
+
+    /// The setting must have had this value at some time since `called_ns`.
+    fn check_setting(&self, name: &str, called_ns: u64, value: Option<String>) {
+        let Maker { client, place, world, .. } = &self.maker;
+        world.verify("kafka", format_args!("client {client} set or read {name} of {place}"), |model| {
+            model.topic(place.topic).explains(called_ns, value, |topic| topic.as_ref()?.configs.get(name).cloned())
+        });
+    }
+
+    /// Whether `max.message.bytes` has been raised all the time since `at_ns`.
+    fn is_raised_since(&self, at_ns: u64) -> bool {
+        let model = &mut self.maker.world.lock().model;
+        let mut topics = model.topic(self.maker.place.topic).since(at_ns);
+        topics.all(|topic| topic.as_ref().is_some_and(|topic| topic.configs.contains_key(MESSAGE_BYTES)))
     }
 
     async fn check_settings(&mut self) {
         let resources =
             vec![ConfigQuery { resource: self.resource(), names: Some(SETTINGS.map(str::to_owned).into()) }];
         let request = DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() };
+        let called_ns = now_ns();
         let Some(described) = self.session.call(request).await.and_then(|mut it| it.resources.pop()) else { return };
         if !self.succeeded("DescribeConfigs", Some(described.result.error)) {
             return;
         }
 
-        for (name, register) in &self.settings {
+        for name in SETTINGS {
             let own =
-                described.configs.iter().find(|it| it.config.name == *name && it.source == DescribedConfig::OF_TOPIC);
-            let value = own.and_then(|own| own.config.value.as_ref()?.parse().ok());
-            if !register.allows(value) {
-                self.complain(format!("reads {value:?} for {name}, which is {register:?}"));
-            }
+                described.configs.iter().find(|it| it.config.name == name && it.source == DescribedConfig::OF_TOPIC);
+            self.check_setting(name, called_ns, own.and_then(|own| own.config.value.clone()));
         }
         self.maker.world.fired("kafka_settings_read_back");
     }
@@ -127,7 +111,8 @@ impl Admin {
     /// Once `max.message.bytes` is raised, no node may refuse a large record for its size. The write expects an offset
     /// that the log never reaches, so it appends nothing.
     async fn check_large_record(&mut self) {
-        if self.settings[MESSAGE_BYTES].allows(None) {
+        let called_ns = now_ns();
+        if !self.is_raised_since(called_ns) {
             return;
         }
         let options = Options { compression: Compression::Lz4, response_timeout: PATIENCE, ..Options::default() };
@@ -136,6 +121,7 @@ impl Admin {
         let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
         if let Err(Error::Server(refusal)) = client.produce_if(vec![record], &conditions).await
             && refusal.is_caused_by_the_records()
+            && self.is_raised_since(called_ns)
         {
             self.complain(format!("has raised {MESSAGE_BYTES}, and is told: {refusal}"));
         }
@@ -146,6 +132,7 @@ impl Admin {
         let partition = place.partition.cast_signed();
         let group = self.group.clone();
         let offset = [None, Some(EARLIEST), Some(0)][self.maker.rng.random_range(0..3)];
+        let called_ns = now_ns();
         let error = match offset {
             Some(offset) => {
                 let topics = by_topic(place, vec![OffsetToCommit { partition, offset, ..Default::default() }]);
@@ -158,24 +145,26 @@ impl Admin {
                 response.map(|response| match response.error {
                     ErrorCode::NONE => response.topics[0].partitions[0].error,
                     // The first commit creates the group.
-                    ErrorCode::GROUP_ID_NOT_FOUND if self.offset.acknowledged.is_none() => ErrorCode::NONE,
+                    ErrorCode::GROUP_ID_NOT_FOUND => ErrorCode::NONE,
                     error => error,
                 })
             }
         };
-        let is_acknowledged = self.succeeded("a change of an offset", error);
-        self.offset.note(offset, is_acknowledged);
+        if self.succeeded("a change of an offset", error) {
+            check_committed(&self.maker.world, &self.group, place, called_ns, offset);
+        }
     }
 
     async fn check_offset(&mut self) {
         let place = self.maker.place;
         let topics = Some(by_topic(place, vec![place.partition.cast_signed()]));
         let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let called_ns = now_ns();
         let Some(response) = self.session.call(request).await else { return };
         let found = &response.topics[0].partitions[0];
         let offset = Some(found.offset).filter(|offset| *offset != -1);
-        if self.succeeded("OffsetFetch", Some(found.error)) && !self.offset.allows(offset) {
-            self.complain(format!("reads the offset {offset:?}, which is {:?}", self.offset));
+        if self.succeeded("OffsetFetch", Some(found.error)) {
+            check_committed(&self.maker.world, &self.group, place, called_ns, offset);
         }
     }
 }

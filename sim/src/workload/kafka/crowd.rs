@@ -4,7 +4,6 @@
 //! assignment and commit its offsets.
 
 use super::*;
-use crate::world::DELETED_GROUPS;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset, TopicOffsets};
 use seedlog_client::kafka::consumer::{self, Subscription};
 use seedlog_client::kafka::messages::{
@@ -43,7 +42,7 @@ pub async fn fill_groups(maker: Maker) {
         if crowd.maker.is_over() {
             return;
         }
-        if crowd.round(&format!("{DELETED_GROUPS}-member-{number}")).await.is_none() {
+        if crowd.round(&format!("crowd-member-{number}")).await.is_none() {
             crowd.caller.failed();
             crowd.session.move_on();
         }
@@ -109,7 +108,7 @@ impl Crowd {
     /// Returns whether the leader had space for the commit.
     async fn commit_as(&mut self, filler: usize, metadata_bytes: usize) -> Option<bool> {
         let offsets = vec![PartitionOffset { metadata: "m".repeat(metadata_bytes), ..PartitionOffset::default() }];
-        let what = match self.caller.client().commit(&format!("{DELETED_GROUPS}-{filler}"), offsets).await {
+        let what = match self.caller.client().commit(&format!("crowd-{filler}"), offsets).await {
             Ok(()) => return Some(true),
             Err(Error::Server(ApiError::GroupRefused { what, .. })) => what,
             Err(_) => return None,
@@ -138,7 +137,7 @@ impl Crowd {
         match self.session.call(sync).await?.error {
             ErrorCode::NONE => {}
             ErrorCode::GROUP_MAX_SIZE_REACHED => {
-                world.complain("limits", format!("{group} was admitted, and has no space for its assignment"));
+                world.complain("limits", format!("group {group} was admitted, and has no space for its assignment"));
             }
             _ => return None,
         }
@@ -157,7 +156,7 @@ impl Crowd {
         match self.caller.client().commit_offsets(commit).await {
             Ok(()) => world.fired("admitted_group_committed"),
             Err(Error::Server(ApiError::GroupRefused { what, .. })) => {
-                world.complain("limits", format!("{group} was admitted, and cannot commit: {what}"));
+                world.complain("limits", format!("group {group} was admitted, and cannot commit: {what}"));
             }
             Err(_) => return None,
         }

@@ -22,23 +22,21 @@ struct Member {
     group: String,
     instance_id: Option<String>,
     now: Identity,
-    /// The last acknowledged offset, and the last one that was sent with the current identity. They only rise.
-    acked: i64,
+    /// The last offset that was sent with the current identity.
     sent: i64,
-    /// The lowest offset whose commit has an unknown outcome.
-    doubted: i64,
 }
 
 pub async fn work(maker: Maker) {
     let (session, (group, instance_id, now)) = (Session::new(&maker), Default::default());
-    let mut member = Member { maker, session, group, instance_id, now, acked: -1, sent: -1, doubted: i64::MAX };
+    let mut member = Member { maker, session, group, instance_id, now, sent: -1 };
     for number in 0.. {
         if member.maker.is_over() {
             return;
         }
         member.group = format!("{}-{number}", member.maker.client);
         member.instance_id = member.maker.rng.random_bool(0.5).then(|| "static".to_owned());
-        (member.now, member.acked, member.sent, member.doubted) = (Identity::default(), -1, -1, i64::MAX);
+        member.now = Identity::default();
+        member.sent = -1;
         member.live().await;
         madsim::time::sleep(pause(300, &mut member.maker.rng)).await;
     }
@@ -56,9 +54,10 @@ impl Member {
                 1..=2 => self.fetch().await,
                 3..=5 => {
                     self.sent += 1;
+                    let called_ns = now_ns();
                     if self.commit(self.now.clone(), self.sent).await.is_some_and(|code| self.passes("a commit", code))
                     {
-                        self.acked = self.sent;
+                        check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, Some(self.sent));
                     }
                 }
                 _ => {
@@ -78,7 +77,7 @@ impl Member {
 
     fn complain(&self, what: String) {
         let Member { maker, group, now, .. } = self;
-        maker.world.complain("groups", format!("client {}, which is {now:?} of {group}, {what}", maker.client));
+        maker.world.complain("groups", format!("client {}, which is {now:?} of group {group}, {what}", maker.client));
     }
 
     fn passes(&mut self, request: &str, code: ErrorCode) -> bool {
@@ -125,9 +124,9 @@ impl Member {
         };
         let synced = self.session.call(request).await.filter(|synced| synced.error == ErrorCode::NONE)?;
         let world = &self.maker.world;
-        world.event(format!("client {} is {:?} of {}", self.maker.client, self.now, self.group));
-        world.observe_groups();
-        if synced.assignment != assignment || !world.lock().groups.is_assigned(&self.group, joined.generation as u32) {
+        world.event(format!("client {} is {:?} of group {}", self.maker.client, self.now, self.group));
+        let group = world.lock().model.group(&self.group).now().clone().unwrap_or_default();
+        if synced.assignment != assignment || group.members.get(&self.now.id) != Some(&assignment.into_bytes()) {
             self.complain(format!("got the assignment {:?}, which no node has applied", synced.assignment));
         }
         Some(())
@@ -157,12 +156,7 @@ impl Member {
         let topics =
             by_topic(place, vec![OffsetToCommit { partition: place.partition as i32, offset, ..Default::default() }]);
         let request = OffsetCommitRequest { group, generation, member_id, instance_id, topics, ..Default::default() };
-        let code = self.session.call(request).await.map(|response| response.topics[0].partitions[0].error);
-        if code.is_none_or(ErrorCode::is_retriable) {
-            // The commit may still arrive, also after later ones.
-            self.doubted = self.doubted.min(offset);
-        }
-        code
+        self.session.call(request).await.map(|response| response.topics[0].partitions[0].error)
     }
 
     /// Any node must know the last acknowledged commit.
@@ -170,15 +164,16 @@ impl Member {
         self.session.move_on();
         let topics = Some(by_topic(self.maker.place, vec![self.maker.place.partition as i32]));
         let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let called_ns = now_ns();
         let Some(response) = self.session.call(request).await else {
             return;
         };
         if self.passes("an OffsetFetch", response.error)
             && let found = &response.topics[0].partitions[0]
             && self.passes("an OffsetFetch", found.error)
-            && !(self.acked.min(self.doubted)..=self.sent).contains(&found.offset)
         {
-            self.complain(format!("has committed the offset {}, and is told {}", self.acked, found.offset));
+            let offset = Some(found.offset).filter(|offset| *offset != -1);
+            check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, offset);
         }
     }
 }

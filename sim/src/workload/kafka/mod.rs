@@ -4,24 +4,34 @@
 pub mod admin;
 pub mod by_id;
 #[cfg(madsim)]
+pub mod consumer;
+#[cfg(madsim)]
 pub mod crowd;
 #[cfg(madsim)]
 pub mod intruder;
+mod list_offsets;
 #[cfg(madsim)]
 pub mod member;
+#[cfg(madsim)]
+pub mod operator;
 pub mod producer;
 pub mod reader;
+#[cfg(madsim)]
+pub mod short_session;
 
 use super::*;
+use seedlog_agent::Agent;
 use seedlog_api::v1::StoredBatch;
 use seedlog_client::kafka::messages::{
-    ByTopic, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, MetadataRequest, MetadataTopic,
+    ByTopic, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, FindCoordinatorRequest, MetadataRequest,
+    MetadataTopic,
 };
 use seedlog_client::kafka::{Api, Connection, ErrorCode, Request, Uuid};
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::Dialer;
 use std::io;
+use std::sync::Arc;
 
 /// The connection to one node after another.
 struct Session {
@@ -99,6 +109,27 @@ impl Session {
         self.call(request).await?.topics.pop()?.partitions.pop()
     }
 
+    /// Asks for the coordinator of the group, and sends the next requests there.
+    async fn find_coordinator(&mut self, maker: &Maker, group: &str) -> Option<()> {
+        let called_ns = now_ns();
+        let found = self.call(FindCoordinatorRequest { key: group.to_owned(), key_type: 0 }).await?;
+        let named = format!("{}:{}", found.host, found.port);
+        let is_at = |(_, agent): &(u32, Arc<Agent>)| seedlog_raft::broker_id(agent.identity().node_id) == found.node_id;
+        let node = maker.world.agents().into_iter().find(is_at).map(|(number, _)| number);
+
+        let leader = maker.world.leader().map(|(number, _)| number);
+        if node != leader && maker.world.is_healthy_since(called_ns) && maker.world.serves(self.caller.node()) {
+            let what =
+                format!("client {} was sent to {named} for group {group}, and node {leader:?} leads", maker.client);
+            maker.world.complain("groups", what);
+        }
+        if node? != self.caller.node() {
+            self.connection = None;
+            self.caller.move_to(node?);
+        }
+        Some(())
+    }
+
     /// The next request opens a new connection, probably to another node.
     fn move_on(&mut self) {
         self.connection = None;
@@ -124,7 +155,9 @@ fn fetched_records(maker: &Maker, fetched: FetchedPartition, offset: u64) -> Vec
         };
         match stored.decode_records() {
             Ok(decoded) => records.extend(decoded.into_iter().filter(|record| record.offset >= offset)),
-            Err(bad) => world.complain("linearizable", format!("client {client} fetched {place} at {offset}: {bad}")),
+            Err(bad) => {
+                world.complain("linearizable", format!("client {client} fetched offset {offset} of {place}: {bad}"))
+            }
         }
     }
     records

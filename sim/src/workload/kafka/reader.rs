@@ -1,6 +1,7 @@
 //! A reader that follows one partition with Fetch. In between, it asks for the topic, its start and end, and the offset
 //! of a timestamp. A node that lags must not show in any answer.
 
+use super::list_offsets::{check_listed, created_ms};
 use super::*;
 use seedlog_client::kafka::messages::{EARLIEST, LATEST, ListOffsetsRequest, ListedOffset, MAX_TIMESTAMP, OffsetQuery};
 use std::collections::BTreeMap;
@@ -45,13 +46,13 @@ impl Reader {
         let max_wait_ms = [0, 100, 3_000][self.maker.rng.random_range(0..3)];
         let Ok(records) = self.fetch(self.next, max_wait_ms).await? else {
             // The partition was trimmed.
-            self.next = self.list(EARLIEST).await?.offset.cast_unsigned();
+            self.next = self.start().await?;
             return Some(());
         };
         for record in records {
             self.next = record.offset + 1;
             self.timestamps.extend(record.timestamp_ms.map(|timestamp_ms| (record.offset, timestamp_ms)));
-            consumer::see(&self.maker.world, self.maker.client, self.maker.place, record);
+            crate::workload::consumer::see(&self.maker.world, self.maker.client, self.maker.place, record);
             self.maker.world.fired("kafka_record_fetched");
         }
         Some(())
@@ -73,8 +74,9 @@ impl Reader {
         let (called_ns, is_first) = (now_ns(), self.session.connection.is_none());
         let fetched = self.session.fetch(place.topic, self.topic_id, asked, max_wait_ms).await?;
         let next = fetched.high_watermark.cast_unsigned();
-        let complain =
-            |what| world.complain("linearizable", format!("client {client} fetched {place} at {offset}: {what}"));
+        let complain = |what| {
+            world.complain("linearizable", format!("client {client} fetched offset {offset} of {place}: {what}"))
+        };
         match fetched.error {
             ErrorCode::NONE if next < offset => complain(format!("the high watermark is {next}")),
             // A reader may stop at the end that it sees first.
@@ -125,6 +127,13 @@ impl Reader {
         Some(listed)
     }
 
+    async fn start(&mut self) -> Option<u64> {
+        let called_ns = now_ns();
+        let first = self.list(EARLIEST).await?.offset.cast_unsigned();
+        said(&self.maker.world, self.maker.client, self.maker.place, called_ns, Said::Trimmed { first });
+        Some(first)
+    }
+
     async fn end(&mut self) -> Option<()> {
         let called_ns = now_ns();
         let next = self.list(LATEST).await?.offset.cast_unsigned();
@@ -136,32 +145,18 @@ impl Reader {
     async fn by_time(&mut self) -> Option<()> {
         let near = self.timestamps.range(self.maker.rng.random_range(0..=self.next)..).next().map_or(0, |(_, ms)| *ms);
         let asked = (near + self.maker.rng.random_range(0..=1)).max(0);
-        // -1 becomes the largest offset, and means that there is no such record.
-        let ListedOffset { offset, timestamp, .. } = self.list(asked).await?;
-        let (Maker { world, client, place, .. }, found) = (&self.maker, offset.cast_unsigned());
-        let missed = self.timestamps.range(world.starts_at(*place).min(found)..found).find(|(_, ms)| **ms >= asked);
-        let is_wrong =
-            offset >= 0 && (timestamp < asked || self.timestamps.get(&found).is_some_and(|ms| *ms != timestamp));
-        if is_wrong || missed.is_some() {
-            let what =
-                format!("client {client} asked {place} for the timestamp {asked}, and got {timestamp} at {offset}");
-            world.complain("kafka", format!("{what}; it knows {:?}", missed.or(self.timestamps.get_key_value(&found))));
-        }
+        let called_ns = now_ns();
+        let listed = self.list(asked).await?;
+        let Maker { world, place, .. } = &self.maker;
+        check_listed(&self.maker, *place, called_ns, asked, &listed, created_ms);
         world.fired("kafka_offset_by_time");
         Some(())
     }
 
-    /// No record that the reader has seen, and that still exists, may be newer than the newest one.
     async fn newest(&mut self) -> Option<()> {
-        let ListedOffset { offset, timestamp, .. } = self.list(MAX_TIMESTAMP).await?;
-        let Maker { world, client, place, .. } = &self.maker;
-        let contradicts =
-            |(at, ms): &(&u64, &i64)| **ms > timestamp || (at.cast_signed() == offset && **ms != timestamp);
-        if let Some(known) = self.timestamps.range(world.starts_at(*place)..).find(contradicts) {
-            let what =
-                format!("client {client} asked {place} for its largest timestamp, and got {timestamp} at {offset}");
-            world.complain("kafka", format!("{what}; it knows {known:?}"));
-        }
+        let called_ns = now_ns();
+        let listed = self.list(MAX_TIMESTAMP).await?;
+        check_listed(&self.maker, self.maker.place, called_ns, MAX_TIMESTAMP, &listed, created_ms);
         Some(())
     }
 

@@ -1,0 +1,156 @@
+//! `cargo sim mutants`: sweeps a random sample of mutants, which are bugs that a tool has chosen. `ci/mutants` calls it.
+
+mod listed;
+mod sample;
+
+use super::bugs::switch;
+use super::bugs::tree::{self, Tree, Variant};
+use super::{build, jobs, say};
+use crate::each::{failed_check, run_each};
+use clap::Args;
+use listed::{Listed, read_list};
+use rand::seq::SliceRandom as _;
+use sample::{Mutant, Sample};
+use seedlog_runtime::rng::keyed;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+#[derive(Args)]
+pub struct MutantsArgs {
+    /// The number of the sample. A new number draws a sample; an existing one continues its sweep
+    sample: u64,
+    /// The output of `cargo mutants --list --json`
+    #[arg(long, value_name = "FILE")]
+    list: PathBuf,
+    /// Mutants in a new sample
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    size: u16,
+    /// Seeds to try for each mutant
+    #[arg(long, default_value_t = 50)]
+    seeds: u64,
+    /// Sweep the surviving holes again, after a change of the simulation
+    #[arg(long)]
+    holes: bool,
+    /// Processes at a time [default: one per core]
+    #[arg(long)]
+    jobs: Option<usize>,
+}
+
+/// Returns whether each survivor has a verdict.
+pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
+    let root = tree::root()?;
+    let tree = Tree::new(&root, &root.join("target/bugs"))?;
+    let list = read_list(&args.list)?;
+    let file = file_of(&root, args.sample);
+    let mut sample = if file.exists() { Sample::read(&file)? } else { draw(args, &list, &root, &tree)? };
+    for mutant in sample.mutants.iter_mut().filter(|it| args.holes && it.hole.is_some() && it.caught_by.is_none()) {
+        mutant.seeds = 0;
+    }
+    sample.save(&file)?;
+
+    let is_open = |mutant: &Mutant| mutant.caught_by.is_none() && mutant.seeds < args.seeds;
+    if sample.mutants.iter().any(is_open) {
+        // The build has all mutants of the sample, so that a resumed sweep needs no other.
+        let mut variants = Vec::new();
+        for (nth, mutant) in sample.mutants.iter().enumerate() {
+            match list.iter().find(|listed| listed.name == mutant.name) {
+                Some(listed) => variants.push(listed.variant(&root, program_name(nth))?),
+                None if is_open(mutant) => return Err(format!("the source no longer has the mutant {}", mutant.name)),
+                None => {}
+            }
+        }
+        let switched = tree.with_switch(&variants)?;
+        let program = build::build(&tree.path, build::How::Fast, build::CompilerOutput::IfItFails)?;
+        while let Some(nth) = sample.mutants.iter().position(is_open) {
+            if !switched.contains(&program_name(nth)) {
+                return Err(format!("the mutant {} can no longer share a build", sample.mutants[nth].name));
+            }
+            sweep(&mut sample.mutants[nth], &switch::on(&program, &program_name(nth))?, &program, args)?;
+            sample.save(&file)?;
+        }
+    }
+
+    say!("sample {}: {}", args.sample, sample.score());
+    if let open @ 1.. = sample.without_verdict() {
+        say!("{open} survivors need a verdict: add `harmless` or `hole` with a reason in {}", file.display());
+    }
+    Ok(sample.without_verdict() == 0)
+}
+
+fn file_of(root: &Path, sample: u64) -> PathBuf {
+    root.join(format!("sim/bugs/mutants/sample-{sample}.toml"))
+}
+
+fn program_name(nth: usize) -> String {
+    format!("mutant-{}", nth + 1)
+}
+
+/// Takes the first mutants of a random order that compile, can share a build, and are in no other sample.
+fn draw(args: &MutantsArgs, list: &[Listed], root: &Path, tree: &Tree) -> Result<Sample, String> {
+    let mut used = BTreeSet::new();
+    for file in std::fs::read_dir(root.join("sim/bugs/mutants")).into_iter().flatten().flatten() {
+        used.extend(Sample::read(&file.path())?.mutants.into_iter().map(|mutant| mutant.name));
+    }
+    let mut candidates: Vec<&Listed> = list.iter().filter(|listed| !used.contains(&listed.name)).collect();
+    candidates.shuffle(&mut keyed(args.sample, &["mutants".into()]));
+
+    let size = usize::from(args.size);
+    let mut sample = Sample::default();
+    for candidates in candidates.chunks(2 * size + 10) {
+        let variants = candidates.iter().enumerate().map(|(nth, listed)| listed.variant(root, program_name(nth)));
+        let viable = viable(tree, variants.collect::<Result<_, _>>()?)?;
+        let chosen = candidates.iter().enumerate().filter(|(nth, _)| viable.contains(&program_name(*nth)));
+        sample.mutants.extend(chosen.map(|(_, listed)| Mutant { name: listed.name.clone(), ..Mutant::default() }));
+        if sample.mutants.len() >= size {
+            break;
+        }
+    }
+    sample.mutants.truncate(size);
+    Ok(sample)
+}
+
+/// Removes the variants with compiler errors until the others compile together. Returns their names.
+fn viable(tree: &Tree, mut variants: Vec<Variant>) -> Result<BTreeSet<String>, String> {
+    loop {
+        let switched = tree.with_switch(&variants)?;
+        say!("checking which of {} candidates compile", switched.len());
+        let errors = build::errors(&tree.path)?;
+        let Some(first) = errors.first() else { return Ok(switched) };
+
+        let before = variants.len();
+        for error in &errors {
+            let source = tree::read(&tree.path.join(&error.file))?;
+            let culprit = switch::name_before(&source, error.line);
+            variants.retain(|variant| Some(&*variant.name) != culprit);
+        }
+        if variants.len() == before {
+            return Err(format!("a compiler error belongs to no mutant: {}", first.text));
+        }
+    }
+}
+
+fn sweep(mutant: &mut Mutant, mutated: &Path, original: &Path, args: &MutantsArgs) -> Result<(), String> {
+    run_each(mutated, &[], mutant.seeds..args.seeds, jobs(args.jobs), |result| {
+        mutant.seeds += 1;
+        mutant.caught_by = failed_check(&result);
+        mutant.caught_by.is_none()
+    })
+    .map_err(|error| error.to_string())?;
+    let Some(check) = &mutant.caught_by else {
+        say!("SURVIVED {} seeds: {}", mutant.seeds, mutant.name);
+        return Ok(());
+    };
+
+    let seed = mutant.seeds - 1;
+    let mut is_clean = false;
+    run_each(original, &[], seed..=seed, 1, |result| {
+        is_clean = failed_check(&result).is_none();
+        true
+    })
+    .map_err(|error| error.to_string())?;
+    if !is_clean {
+        return Err(format!("seed {seed} also fails without a mutant"));
+    }
+    say!("caught at seed {seed} by {check}: {}", mutant.name);
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! What a healthy cluster must have deleted by now: records beyond the limits of their topic, and idle groups.
+
+use super::{Mismatch, Model, Partition, Topic};
+use seedlog_log::Retention;
+
+const MS: u64 = 1_000_000;
+/// The leader applies the limits once a second.
+const APPLIED_WITHIN_NS: u64 = 2_000 * MS;
+
+/// The time in which the leader notices an age. It counts once a second, the first count after a record does not
+/// apply to it, and the time between two counts is lost.
+fn noticed_within_ns(age_ms: u64) -> u64 {
+    age_ms.saturating_mul(MS / 4 * 5).saturating_add(APPLIED_WITHIN_NS + 1_500 * MS)
+}
+
+impl Model {
+    /// No fault has disturbed the cluster since `healthy_ns`. No segment was longer than `segment_bytes`.
+    ///
+    /// # Errors
+    /// Names a record or a group that is overdue.
+    pub fn check_deadlines(&self, now_ns: u64, healthy_ns: u64, segment_bytes: u64) -> Result<(), Mismatch> {
+        for partition in self.partitions.values() {
+            let topic = &self.topics[&partition.topic];
+            let Some(limits) = topic.now().as_ref().map(Topic::retention) else { continue };
+            let set_ns = topic.holds_since(|it| it.as_ref().map(Topic::retention) == Some(limits)).unwrap_or(now_ns);
+            check_limits(partition, limits, now_ns, set_ns.max(healthy_ns), segment_bytes)
+                .map_err(|what| Mismatch { check: "retention", what })?;
+        }
+
+        for (name, versions) in &self.groups {
+            let Some(group) = versions.now().as_ref().filter(|group| group.members.is_empty()) else { continue };
+            let idle_ns = now_ns - group.active_ns.max(healthy_ns);
+            if idle_ns > noticed_within_ns(self.group_retention_ms) {
+                let limit_ms = self.group_retention_ms;
+                let what =
+                    format!("group {name} has been idle for {} ms, and the limit is {limit_ms} ms", idle_ns / MS);
+                return Err(Mismatch { check: "groups", what });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The leader could have applied the limits at any time since `since_ns`.
+fn check_limits(
+    partition: &Partition,
+    limits: Retention,
+    now_ns: u64,
+    since_ns: u64,
+    segment_bytes: u64,
+) -> Result<(), String> {
+    let Some(first) = partition.live().next() else { return Ok(()) };
+    let waited_ns = |committed_ns: u64| now_ns - committed_ns.max(since_ns);
+    let overdue = |why| {
+        format!("a healthy cluster still has offset {} of {}, although {why}", first.record.offset, partition.name)
+    };
+
+    if limits.age_ms_max > 0 && waited_ns(first.at_ns) > noticed_within_ns(limits.age_ms_max) {
+        return Err(overdue(format!(
+            "it is {} ms old and the limit is {} ms",
+            (now_ns - first.at_ns) / MS,
+            limits.age_ms_max
+        )));
+    }
+    if limits.bytes_max > 0 {
+        // A size limit trims whole segments.
+        let settled = partition.live().take_while(|it| waited_ns(it.at_ns) > APPLIED_WITHIN_NS);
+        let bytes: u64 = settled.map(|it| it.batch_bytes).sum();
+        if bytes > limits.bytes_max + segment_bytes {
+            return Err(overdue(format!("{bytes} bytes follow it and the limit is {}", limits.bytes_max)));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! The consumer groups of the model, and the entries that change them.
+
+use super::{Mismatch, Model, Versions};
+use seedlog_log::{Committer, GroupChange, Groups, PartitionId};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Group {
+    pub generation: u32,
+    /// The assignment of each member of the generation that has neither left nor been removed.
+    pub members: BTreeMap<String, Vec<u8>>,
+    /// The members with which the generation began, in the order of their assignments.
+    pub first_members: Vec<String>,
+    pub is_assigned: bool,
+    /// By the name of the partition, such as `orders#3/1`.
+    pub offsets: BTreeMap<String, i64>,
+    /// When the last change was proposed.
+    pub active_ns: u64,
+}
+
+impl Group {
+    /// Whether a commit may count.
+    fn accepts(&self, committer: &Committer) -> bool {
+        match committer {
+            Committer::Member { generation, id, .. } => {
+                *generation == self.generation && self.is_assigned && self.members.contains_key(id)
+            }
+            Committer::Admin { generation } => *generation == self.generation,
+            Committer::NonMember | Committer::Mirror => self.members.is_empty(),
+        }
+    }
+
+    fn allows(&self, change: &GroupChange) -> bool {
+        match change {
+            GroupChange::BeginGeneration(next) => next.number == self.generation + 1,
+            GroupChange::Assign { generation, .. } => *generation == self.generation && !self.is_assigned,
+            GroupChange::ReplaceMember { generation, .. } | GroupChange::RemoveMembers { generation, .. } => {
+                *generation == self.generation
+            }
+            GroupChange::CommitOffsets { by, .. } => self.accepts(by),
+            GroupChange::Delete => self.members.is_empty(),
+        }
+    }
+}
+
+impl Model {
+    /// All groups that have had this name.
+    pub fn group(&mut self, name: &str) -> &mut Versions<Option<Group>> {
+        self.groups.entry(name.to_owned()).or_default()
+    }
+
+    /// Also the names of deleted groups.
+    pub fn group_names(&self) -> Vec<String> {
+        self.groups.keys().cloned().collect()
+    }
+
+    pub(super) fn change_group(&mut self, name: &str, change: GroupChange, proposed_ns: u64) -> Result<(), Mismatch> {
+        let old = self.group(name).now().clone();
+        let mut group = Group { active_ns: proposed_ns, ..old.clone().unwrap_or_default() };
+        if !group.allows(&change) {
+            let Group { generation, members, .. } = group;
+            let what =
+                format!("group {name} is in generation {generation} with {:?}, and accepts {change:?}", members.keys());
+            return Err(Mismatch { check: "groups", what });
+        }
+
+        let mut exists = true;
+        let event = match change {
+            GroupChange::BeginGeneration(next) => {
+                group.generation = next.number;
+                group.is_assigned = false;
+                group.first_members = next.members.into_iter().map(|member| member.id).collect();
+                group.members = group.first_members.iter().map(|id| (id.clone(), Vec::new())).collect();
+                format!("rebalances group {name}: generation {} has the members {:?}", next.number, group.first_members)
+            }
+            GroupChange::Assign { generation, assignments } => {
+                group.is_assigned = true;
+                for (id, assignment) in group.first_members.iter().zip(assignments) {
+                    group.members.entry(id.clone()).and_modify(|assigned| *assigned = assignment);
+                }
+                format!("stores the assignments of group {name} for generation {generation}")
+            }
+            GroupChange::ReplaceMember { old_id, member, .. } => {
+                let assignment = group.members.remove(&old_id).unwrap_or_default();
+                group.members.insert(member.id.clone(), assignment);
+                format!("replaces the static member {old_id} of group {name} by {}", member.id)
+            }
+            GroupChange::RemoveMembers { ids, .. } => {
+                group.members.retain(|id, _| !ids.contains(id));
+                format!("removes {ids:?} from group {name}")
+            }
+            GroupChange::CommitOffsets { offsets, .. } => {
+                for (id, committed) in offsets {
+                    let partition = self.partitions[&id].name.clone();
+                    match committed {
+                        Some(committed) => group.offsets.insert(partition, committed.offset),
+                        None => group.offsets.remove(&partition),
+                    };
+                }
+                exists = old.is_some() || !group.offsets.is_empty();
+                format!("commits for group {name}, which is now at {:?}", group.offsets)
+            }
+            GroupChange::Delete => {
+                exists = false;
+                format!("deletes group {name}")
+            }
+        };
+        self.events.push(event);
+        let now_ns = self.now_ns;
+        self.group(name).set(now_ns, exists.then_some(group));
+        Ok(())
+    }
+
+    /// Deletes the groups that `remaining` lacks. Half of the retention allows for clocks that run fast.
+    pub(super) fn expire_groups(&mut self, remaining: &Groups) -> Result<(), Mismatch> {
+        for (name, versions) in self.groups.iter_mut().filter(|(name, _)| remaining.get(name).is_none()) {
+            let Some(group) = versions.now() else { continue };
+            let idle_ms = (self.now_ns - group.active_ns) / 1_000_000;
+            let event = format!(
+                "expires group {name}, which has {} members and was idle for {idle_ms} ms",
+                group.members.len()
+            );
+            if !group.members.is_empty() || idle_ms < self.group_retention_ms / 2 {
+                let what = format!("the leader {event}; the limit is {} ms", self.group_retention_ms);
+                return Err(Mismatch { check: "groups", what });
+            }
+            self.events.push(event);
+            versions.set(self.now_ns, None);
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_offsets(&mut self, deleted: PartitionId) {
+        for versions in self.groups.values_mut() {
+            let Some(mut group) = versions.now().clone() else { continue };
+            group.offsets.remove(&self.partitions[&deleted].name);
+            versions.set(self.now_ns, Some(group));
+        }
+    }
+
+    pub(super) fn compare_groups(&self, groups: &Groups) -> Result<(), String> {
+        for (name, expected) in &self.groups {
+            let is_same = match (groups.get(name), expected.now()) {
+                (Some(found), Some(expected)) => {
+                    let generation = found.generation();
+                    let offset_of = |id| expected.offsets.get(&self.partitions[id].name);
+                    generation.number == expected.generation
+                        && generation.present().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
+                        && found.offsets.len() == expected.offsets.len()
+                        && found.offsets.iter().all(|(id, committed)| offset_of(id) == Some(&committed.offset))
+                }
+                (found, expected) => found.is_none() && expected.is_none(),
+            };
+            if !is_same {
+                return Err(format!(
+                    "the nodes have group {name} as {:?}, expected {:?}",
+                    groups.get(name),
+                    expected.now()
+                ));
+            }
+        }
+        Ok(())
+    }
+}

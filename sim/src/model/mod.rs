@@ -1,0 +1,143 @@
+//! The reference model: the topics, records and groups that the cluster must have, at each moment of a run.
+//!
+//! The model follows the committed entries. An entry takes effect when the first node applies it. From the nodes, the
+//! model takes only whether an entry was accepted, which the checks of the history judge. It computes the effect itself,
+//! and keeps every record in memory. So it needs no segments, checkpoints, relocation or repair, and shares none of their
+//! mistakes. Each response is compared with the model when it arrives, so a run fails at its first wrong response.
+
+mod deadlines;
+mod groups;
+mod partition;
+#[cfg(test)]
+mod tests;
+mod topics;
+mod versions;
+
+pub use groups::Group;
+pub use partition::{Committed, Partition};
+pub use topics::Topic;
+pub use versions::Versions;
+
+use crate::histories::Place;
+use seedlog_log::{Command, EntryId, Kind, Outcome, PartitionId, TopicId, WrittenEntry};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub struct Model {
+    last: Option<EntryId>,
+    uncommitted: BTreeMap<EntryId, Proposed>,
+    /// By name. `None` while there is no such topic or group.
+    topics: BTreeMap<String, Versions<Option<Topic>>>,
+    groups: BTreeMap<String, Versions<Option<Group>>>,
+    /// These two also have the deleted topics.
+    partition_ids: BTreeMap<TopicId, Vec<PartitionId>>,
+    partitions: BTreeMap<PartitionId, Partition>,
+    /// By node: the index after its last applied entry.
+    applied: BTreeMap<u32, Versions<u64>>,
+    group_retention_ms: u64,
+    /// The time of the entry that is being applied.
+    now_ns: u64,
+    events: Vec<String>,
+}
+
+/// An entry, and when a node first wrote it.
+pub struct Proposed {
+    pub written: WrittenEntry,
+    pub at_ns: u64,
+}
+
+/// A rule that the nodes have broken.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Mismatch {
+    pub check: &'static str,
+    pub what: String,
+}
+
+impl Model {
+    /// A cluster that has only the topic `default`.
+    pub fn new(group_retention_ms: u64) -> Model {
+        let mut model = Model { group_retention_ms, ..Model::default() };
+        model.change_topic(Place::DEFAULT.topic, &Default::default());
+        model.events.clear();
+        model
+    }
+
+    /// A node writes an entry.
+    pub fn written(&mut self, written: &WrittenEntry, at_ns: u64) {
+        if Some(written.entry.id) > self.last {
+            self.uncommitted.entry(written.entry.id).or_insert_with(|| Proposed { written: written.clone(), at_ns });
+        }
+    }
+
+    /// A node has applied the log up to `last`. Returns the entries that are committed only now, for [`Model::apply`].
+    ///
+    /// # Errors
+    /// If they do not continue the committed log.
+    pub fn applied(&mut self, node: u32, last: Option<EntryId>, now_ns: u64) -> Result<Vec<Proposed>, Mismatch> {
+        self.now_ns = now_ns;
+        self.applied.entry(node).or_default().set(now_ns, last.map_or(0, |last| last.index + 1));
+
+        let mut committed = Vec::new();
+        let mut next = last;
+        while let Some(proposed) = next.and_then(|id| self.uncommitted.remove(&id)) {
+            next = proposed.written.previous;
+            committed.push(proposed);
+        }
+        if last > self.last && next != self.last {
+            let [last, known] = [last, self.last].map(Option::unwrap_or_default);
+            let what = format!("node {node} applies {last}, but no disk has this entry behind the committed {known}");
+            return Err(Mismatch { check: "raft", what });
+        }
+        self.last = self.last.max(last);
+        committed.reverse();
+        Ok(committed)
+    }
+
+    /// Applies the next committed entry.
+    ///
+    /// # Errors
+    /// If the entry breaks a rule, or has another effect on the nodes.
+    pub fn apply(&mut self, proposed: &Proposed) -> Result<(), Mismatch> {
+        let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
+        match (entry.kind, outcome) {
+            (Kind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
+            (Kind::Command, outcome) => {
+                if !matches!(outcome, Outcome::Refused(_)) {
+                    self.run(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
+                }
+                let compared = self.compare_topics(&state.topics).and_then(|()| self.compare_groups(&state.groups));
+                compared.map_err(|what| Mismatch { check: "same state", what })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn run(&mut self, command: Command, proposed: &Proposed) -> Result<(), Mismatch> {
+        let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
+        match command {
+            Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
+            Command::SetTopic { topic, change } => self.change_topic(&self.name_of(topic), &change),
+            Command::DeleteTopic { topic } => self.delete_topic(topic),
+            Command::Trim(points) => points.into_iter().for_each(|(id, offset)| self.trim(id, offset, None)),
+            Command::ApplyRetention(points) => {
+                points.into_iter().try_for_each(|(id, offset, limits)| self.apply_retention(id, offset, limits))?;
+            }
+            Command::ContinueAt { partition, offset, .. } => self.continue_at(partition, offset),
+            Command::Relocate(_) => self.relocate(outcome, entry.id.index),
+            Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
+            Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// What the entries since the last call have done, such as `trims offsets 0..5 of default#0/0`.
+    pub fn take_events(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Since when the node has had the entry in its applied state.
+    pub fn applied_ns(&self, node: u32, index: u64) -> Option<u64> {
+        self.applied.get(&node)?.holds_since(|end| *end > index)
+    }
+}

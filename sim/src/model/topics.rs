@@ -1,0 +1,213 @@
+//! The topics of the model, and the entries that change them.
+
+use super::{Committed, Mismatch, Model, Partition, Versions};
+use crate::histories::Place;
+use seedlog_api::v1::StoredBatch;
+use seedlog_log::{Append, ConfigChange, Outcome, PartitionId, Retention, TopicChange, TopicId, Topics, WrittenEntry};
+use std::collections::BTreeMap;
+
+/// More than a batch takes in a segment beside the payload of its entry.
+const FRAME_OVERHEAD_BYTES: u64 = 128;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Topic {
+    pub id: TopicId,
+    pub partitions: u32,
+    /// By Kafka's names.
+    pub configs: BTreeMap<&'static str, String>,
+}
+
+impl Topic {
+    pub fn retention(&self) -> Retention {
+        let limit = |name| self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0);
+        Retention { bytes_max: limit("retention.bytes"), age_ms_max: limit("retention.ms") }
+    }
+}
+
+impl Model {
+    /// All topics that have had this name.
+    pub fn topic(&mut self, name: &str) -> &mut Versions<Option<Topic>> {
+        self.topics.entry(name.to_owned()).or_default()
+    }
+
+    /// # Errors
+    /// If the partition has never existed.
+    pub fn partition(&self, place: Place) -> Result<&Partition, String> {
+        let id = self.partition_ids.get(&place.topic_id).and_then(|ids| ids.get(place.partition as usize));
+        id.map(|id| &self.partitions[id]).ok_or_else(|| "no entry has created this partition".to_owned())
+    }
+
+    /// Checks the removal of all entries before `end_index` from a node's log.
+    ///
+    /// # Errors
+    /// Names the first live record that is stored there.
+    pub fn check_purge(&self, end_index: u64) -> Result<(), String> {
+        for partition in self.partitions.values() {
+            if let Some(Committed { record, stored_index, .. }) =
+                partition.live().find(|it| it.stored_index < end_index)
+            {
+                let name = &partition.name;
+                return Err(format!(
+                    "offset {} of {name} is not trimmed, and entry {stored_index} has it",
+                    record.offset
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn name_of(&self, topic: TopicId) -> String {
+        self.partitions[&topic].topic.clone()
+    }
+
+    /// Creates the topic if it does not exist. Partitions are numbered in the order of their creation.
+    pub(super) fn change_topic(&mut self, name: &str, change: &TopicChange) {
+        let old = self.topic(name).now().clone();
+        let verb = if old.is_some() { "changes" } else { "creates" };
+        let mut topic = old.clone().unwrap_or(Topic { id: self.partitions.len() as TopicId, ..Topic::default() });
+        while topic.partitions < change.partitions.unwrap_or(1) {
+            let id = self.partitions.len() as PartitionId;
+            let shown = format!("{name}#{}/{}", topic.id, topic.partitions);
+            self.partitions.insert(id, Partition { name: shown, topic: name.to_owned(), ..Partition::default() });
+            self.partition_ids.entry(topic.id).or_default().push(id);
+            topic.partitions += 1;
+        }
+
+        for (key, change) in &change.configs {
+            match change {
+                ConfigChange::Set(value) => topic.configs.insert(key.definition().name, value.clone()),
+                ConfigChange::Reset => topic.configs.remove(key.definition().name),
+                ConfigChange::Append(_) | ConfigChange::Subtract(_) => unreachable!("no client changes a list"),
+            };
+        }
+
+        if old.map(|old| (old.partitions, old.retention())) != Some((topic.partitions, topic.retention())) {
+            self.events.push(format!(
+                "{verb} {name}#{}: {} partitions, {:?}",
+                topic.id,
+                topic.partitions,
+                topic.retention()
+            ));
+        }
+        let now_ns = self.now_ns;
+        self.topic(name).set(now_ns, Some(topic));
+    }
+
+    pub(super) fn delete_topic(&mut self, topic: TopicId) {
+        let name = self.name_of(topic);
+        let now_ns = self.now_ns;
+        self.topic(&name).set(now_ns, None);
+        self.events.push(format!("deletes {name}#{topic}"));
+        for id in self.partition_ids[&topic].clone() {
+            self.partitions.entry(id).or_default().is_deleted = true;
+            self.remove_offsets(id);
+        }
+    }
+
+    pub(super) fn append(&mut self, WrittenEntry { entry, outcome, state, .. }: &WrittenEntry) -> Result<(), Mismatch> {
+        let append = Append::decode(&entry.payload).expect("the node has decoded it");
+        let partition = self.partitions.entry(append.partition).or_default();
+        let first_offset = partition.end();
+        let end = first_offset + u64::from(append.batch.count());
+        let event = format!("appends offsets {first_offset}..{end} to {}", partition.name);
+        let mismatch =
+            |but| Mismatch { check: "one truth", what: format!("entry {} {event}, but {but}", entry.id.index) };
+        if partition.is_deleted || *outcome != (Outcome::Appended { first_offset, count: append.batch.count() }) {
+            return Err(mismatch(format!("the nodes say {outcome:?}")));
+        }
+
+        let batch = StoredBatch {
+            first_offset,
+            term: entry.id.term,
+            append_time_ms: state.time_ms.cast_signed(),
+            batch: append.batch.bytes().clone(),
+            ..StoredBatch::default()
+        };
+        for record in batch.decode_records().map_err(|bad| mismatch(bad.to_string()))? {
+            let committed = Committed {
+                at_ns: self.now_ns,
+                appended_index: entry.id.index,
+                stored_index: entry.id.index,
+                batch_bytes: if record.offset + 1 == end { entry.payload.len() as u64 } else { 0 },
+                record,
+            };
+            partition.records.insert(committed.record.offset, committed);
+        }
+        partition.offsets.set(self.now_ns, partition.start()..end);
+        self.events.push(event);
+        Ok(())
+    }
+
+    /// Without `limits`, a client has asked for the trim.
+    pub(super) fn trim(&mut self, id: PartitionId, offset: u64, limits: Option<Retention>) {
+        let partition = self.partitions.entry(id).or_default();
+        let trimmed = partition.start()..offset.min(partition.end());
+        if partition.is_deleted || trimmed.is_empty() {
+            return;
+        }
+        partition.offsets.set(self.now_ns, trimmed.end..partition.end());
+        partition.is_trimmed_by_retention = limits.is_some();
+        let cause = limits.map_or("for a client".to_owned(), |limits| format!("by {limits:?}"));
+        self.events.push(format!("trims offsets {trimmed:?} of {} {cause}", partition.name));
+    }
+
+    /// The trim is void if the limits have changed. A size limit must leave at least half of its bytes.
+    pub(super) fn apply_retention(&mut self, id: PartitionId, offset: u64, limits: Retention) -> Result<(), Mismatch> {
+        let partition = &self.partitions[&id];
+        let current = self.topics[&partition.topic].now().as_ref().map(Topic::retention);
+        if partition.is_deleted || current != Some(limits) || offset <= partition.start() {
+            return Ok(());
+        }
+        self.trim(id, offset, Some(limits));
+
+        let partition = &self.partitions[&id];
+        let batches = partition.live().filter(|it| it.batch_bytes > 0);
+        let kept: u64 = batches.map(|it| it.batch_bytes + FRAME_OVERHEAD_BYTES).sum();
+        if limits.age_ms_max == 0 && kept < limits.bytes_max / 2 {
+            let what = format!("{limits:?} trims offset {} of {}, and leaves {kept} bytes", offset - 1, partition.name);
+            return Err(Mismatch { check: "retention", what });
+        }
+        Ok(())
+    }
+
+    pub(super) fn continue_at(&mut self, id: PartitionId, offset: u64) {
+        let partition = self.partitions.entry(id).or_default();
+        if offset > partition.end() {
+            self.events.push(format!("skips offsets {}..{offset} of {}", partition.start(), partition.name));
+            partition.offsets.set(self.now_ns, offset..offset);
+        }
+    }
+
+    pub(super) fn relocate(&mut self, outcome: &Outcome, index: u64) {
+        let Outcome::Relocated { partition, offsets } = outcome else { return };
+        let partition = self.partitions.entry(*partition).or_default();
+        partition.records.range_mut(offsets.clone()).for_each(|(_, committed)| committed.stored_index = index);
+        self.events.push(format!("relocates offsets {offsets:?} of {}", partition.name));
+    }
+
+    pub(super) fn compare_topics(&self, topics: &Topics) -> Result<(), String> {
+        for (name, expected) in &self.topics {
+            let found = topics.find(name).and_then(|id| topics.info(id)).map(|info| Topic {
+                id: info.id,
+                partitions: info.partitions.len() as u32,
+                configs: info
+                    .settings
+                    .configs
+                    .iter()
+                    .map(|(key, value)| (key.definition().name, value.clone()))
+                    .collect(),
+            });
+            if found != *expected.now() {
+                return Err(format!("the nodes have topic {name} as {found:?}, expected {:?}", expected.now()));
+            }
+        }
+        for (id, partition) in &self.partitions {
+            let found = topics.partition(*id).map(|it| it.first_offset..it.next_offset);
+            let expected = Some(partition.offsets.now()).filter(|_| !partition.is_deleted);
+            if found.as_ref() != expected {
+                return Err(format!("the nodes have {found:?} of {}, expected {expected:?}", partition.name));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,158 @@
+//! Selects the events that explain a violation: those that touched its record or group, and the last ones of its nodes
+//! and clients.
+
+mod fold;
+mod mentions;
+
+pub use mentions::Mentions;
+
+use crate::event::{Kind, Subject, meaning};
+use crate::history::Violation;
+use crate::trace::{Event, Trace};
+use fold::{Line, fold};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A longer history of a record or group loses its middle.
+const TOUCHING_LINES_MAX: usize = 40;
+/// For each node and client.
+const LAST_LINES_MAX: usize = 12;
+/// The same beside the history of a record or group.
+const CONTEXT_LINES_MAX: usize = 5;
+
+/// A part of a report.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Section {
+    pub title: String,
+    pub lines: Vec<String>,
+}
+
+/// `node_of` knows the machine of a node id.
+pub fn tell(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Option<u32>) -> Vec<Section> {
+    let events = trace.events();
+    let events = &events[..events.partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns))];
+    let shown = |lines: Vec<Line<'_>>| lines.iter().map(|line| line.shown(trace.name())).collect::<Vec<_>>();
+    let mut sections = Vec::new();
+
+    let subject = Mentions::of(&violation.what);
+    if let Some(title) = subject.title() {
+        let mut lines = shown(fold(touching(events, &subject)));
+        if let Some(excess @ 1..) = lines.len().checked_sub(TOUCHING_LINES_MAX) {
+            let first = TOUCHING_LINES_MAX / 4;
+            lines.splice(first..first + excess, [format!("{:>13}  {excess} more lines", "..")]);
+        }
+        sections.push(Section { title: format!("what happened to {title}"), lines });
+    }
+
+    let lines = last(events, &named(&violation.what, node_of), sections.is_empty());
+    sections.push(Section { title: "last events".to_owned(), lines: shown(lines) });
+    sections
+}
+
+/// The events that name the subject, or an entry that has stored its record. `page.js` has the same rules.
+fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
+    let offset = subject.offsets.as_ref().map(|offsets| offsets.start);
+    let topic = subject.place.as_deref().and_then(|place| place.split('/').next());
+    let mut entries = BTreeSet::new();
+    let mut touches = |event: &Event, kind| {
+        let named = Mentions::of(&event.text);
+        if named.group.is_some() {
+            return named.group == subject.group;
+        }
+        let Some(place) = named.place.as_deref() else {
+            return kind == Kind::Storage
+                && named.entries.is_some_and(|range| entries.iter().any(|it| range.contains(it)));
+        };
+        if Some(place) != subject.place.as_deref() {
+            return kind == Kind::Commit && Some(place) == topic;
+        }
+        let Some((offset, offsets)) = offset.zip(named.offsets) else { return kind == Kind::Commit };
+        if offsets.contains(&offset) && !event.text.contains(" trims ") {
+            entries.extend(named.entries.map(|entries| entries.start));
+        }
+        // A trim or a relocation that ends at the record may be off by one.
+        offsets.contains(&offset)
+            || (kind == Kind::Commit && offsets.end == offset && !event.text.contains(" appends "))
+    };
+    let is_touching = |event: &&Event| {
+        meaning(&event.text)
+            .is_some_and(|(_, kind)| !matches!(kind, Kind::Disk | Kind::Complaint) && touches(event, kind))
+    };
+    events.iter().filter(is_touching).collect()
+}
+
+/// The last events of the whole run and of the `named` nodes and clients. If no node is named, those of all nodes.
+fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, with_disks: bool) -> Vec<Line<'a>> {
+    let names_a_node = named.iter().any(|subject| matches!(subject, Subject::Node(_)));
+    let mut by_subject: BTreeMap<Subject, Vec<&Event>> = BTreeMap::new();
+    for event in events {
+        let (subject, kind) = meaning(&event.text).unwrap_or((Subject::World, Kind::Admin));
+        let is_concerned = match subject {
+            Subject::World => kind != Kind::Commit,
+            Subject::Node(_) if !names_a_node => true,
+            subject => named.contains(&subject),
+        };
+        if is_concerned && (with_disks || kind != Kind::Disk) {
+            by_subject.entry(subject).or_default().push(event);
+        }
+    }
+
+    let count = if with_disks { LAST_LINES_MAX } else { CONTEXT_LINES_MAX };
+    let mut lines: Vec<_> =
+        by_subject.into_values().flat_map(|events| fold(events).into_iter().rev().take(count)).collect();
+    // Events of the same time keep the order that they have in the trace.
+    lines.sort_by_key(|line| std::ptr::from_ref(line.last));
+    lines
+}
+
+/// The clients that a text names, and the nodes that it names by number or by id.
+fn named(text: &str, node_of: impl Fn(u64) -> Option<u32>) -> BTreeSet<Subject> {
+    let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let by_id = words.iter().filter_map(|word| node_of(u64::from_str_radix(word, 16).ok()?));
+    let by_number = words.windows(2).filter_map(|pair| match pair[0] {
+        "client" | "consumer" | "producer" => pair[1].parse().ok().map(Subject::Client),
+        "node" => pair[1].parse().ok().map(Subject::Node),
+        _ => None,
+    });
+    by_number.chain(by_id.map(Subject::Node)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first section of the story, without the times.
+    fn told(what: &str, events: &[&str]) -> Vec<String> {
+        let mut trace = Trace::new(false);
+        events.iter().for_each(|text| trace.event(0, (*text).to_owned()));
+        trace.event(2, "node 2 restarts".to_owned());
+        let violation = Violation { check: "any", what: what.to_owned(), at_ns: Some(1) };
+        let sections = tell(&trace, &violation, |id| (id == 0xabc).then_some(2));
+        sections[0].lines.iter().map(|line| line[15..].to_owned()).collect()
+    }
+
+    #[test]
+    fn the_story_follows_a_record_through_its_entries() {
+        let events = [
+            "entry 4 appends offsets 6..9 to a#1/0",
+            "entry 5 appends offsets 6..9 to a#1/1",
+            "entry 6 appends offsets 9..12 to a#1/0",
+            "entry 30 relocates offsets 0..12 of a#1/0",
+            "node 1 purges entries 10..20",
+            "node 2 purges entries 20..40",
+            "entry 41 deletes group g",
+        ];
+        assert_eq!(told("offset 7 of a#1/0 is gone", &events), [events[0], events[3], events[5]]);
+        assert_eq!(told("group g is gone", &events), [events[6]]);
+    }
+
+    #[test]
+    fn without_a_record_it_has_the_folded_events_of_the_named_node() {
+        let events = ["node 1 restarts", "node 2 disk write at 0", "node 2 disk write at 16", "heal"];
+        assert_eq!(
+            told("node abc has lost its vote", &events),
+            ["node 2 disk write at 16  [and 1 like it since 0.000s]", "heal"]
+        );
+        assert_eq!(told("no node leads", &events).len(), 3);
+    }
+}
