@@ -119,8 +119,13 @@ impl Health {
 
     /// Since when the whole cluster is healthy: it has the same leader, and no node, disk or link has a fault.
     pub fn healthy(&self) -> Since {
+        Some(self.connected()?.max(self.sound_disks?))
+    }
+
+    /// As [`Health::healthy`], but a disk may be damaged or new.
+    pub fn connected(&self) -> Since {
         let parts = self.nodes.values().chain(self.links.values()).chain(self.reach.values());
-        parts.chain([&self.network, &self.sound_disks, &self.led]).try_fold(0, |all, part| Some(all.max((*part)?)))
+        parts.chain([&self.network, &self.led]).try_fold(0, |all, part| Some(all.max((*part)?)))
     }
 
     /// Since when the node is undisturbed.

@@ -26,6 +26,8 @@ use tokio::sync::mpsc;
 
 const RPC_PORT: u16 = 8400;
 const GOSSIP_PORT: u16 = 8401;
+/// The partitions of a topic that a Kafka client creates without a number.
+pub const DEFAULT_PARTITIONS: u32 = 2;
 /// How often a node says whether it is ready.
 const SAY_EVERY: Duration = Duration::from_millis(20);
 /// How often a node of the next version uses the command that only this version has.
@@ -275,6 +277,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     config.limits.record_bytes_max = 16 << 10;
     config.dead_server_grace = Duration::from_millis(plan.config.dead_server_grace_ms);
     config.group_retention = Duration::from_millis(plan.config.group_retention_ms);
+    config.kafka_partitions = DEFAULT_PARTITIONS;
     config.level = level;
     // The check `steps` reads the journal, which a node keeps only for traces. Nobody takes the spans.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;

@@ -37,6 +37,7 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
     }
     applied?;
 
+    inner.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
     if !inner.history.clocks_mislead {
         log_time::check_time(state.time_ms.cast_signed(), inner.history.began_ms, now_ns())
             .map_err(|what| Mismatch { check: "log time", what: format!("at entry {}, {what}", entry.id.index) })?;

@@ -26,6 +26,7 @@ use seedlog_runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// After heal, every node must serve within this simulated time.
@@ -320,6 +321,10 @@ impl Site {
             see_each_other(&world).await;
             NetSim::current().update_config(|net| configure(&plan.network, net));
         }
+        // A mirror is killed with requests in flight, so its destination may not be idle yet.
+        if plan.site == 0 && !world.complained() {
+            inspect(&plan, &world, &clients, &supervisor).await;
+        }
         if let (false, Some(seed)) = (world.complained(), plan.last_rot_seed) {
             match supervisor.rot(seed, CONVERGE).await {
                 (_, Rotten::Refuses) => {}
@@ -346,6 +351,22 @@ impl Site {
             }
             Handle::current().kill(machine.id);
         }
+    }
+}
+
+/// Checks what one of the nodes reports about itself, and its files.
+async fn inspect(plan: &Plan, world: &World, clients: &workload::Clients, supervisor: &Supervisor) {
+    let machine =
+        supervisor.machines().nth((plan.seed / 7 % u64::from(plan.nodes)) as usize).expect("it is one of them");
+    let number = machine.number;
+    if clock::timeout(CONVERGE, clients.inspect(plan, world, number)).await.is_err() {
+        return world.complain("liveness", format!("node {number} did not report its status in time"));
+    }
+
+    let Some(agent) = world.agent(number) else { return };
+    let expected = world.lock().model.record_counts();
+    if let Err(what) = checks::files::check(&machine.disk, Path::new("/data"), agent.identity(), expected) {
+        world.complain("recovery", format!("the files of node {number} are wrong: {what}"));
     }
 }
 

@@ -13,7 +13,7 @@ use crate::health::Health;
 use crate::histories::{CallId, Histories, Place};
 use crate::history::{Produce, Restarted, Seen, Violation};
 use crate::model::{Mismatch, Model};
-use crate::plan::Plan;
+use crate::plan::{Limits, Plan};
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
@@ -60,6 +60,7 @@ pub struct Inner {
     busy: (&'static str, u32),
     /// Whether more producers may register than the log remembers.
     pub forgets_producers: bool,
+    pub limits: Limits,
     /// Which nodes and links are undisturbed.
     pub health: Health,
     pub groups: Groups,
@@ -227,6 +228,7 @@ impl World {
             site,
             busy: plan.busy(),
             forgets_producers: plan.limits.producer_bytes > 0,
+            limits: plan.limits.clone(),
             health: Health::default(),
             groups: Groups::default(),
             availability: Availability::default(),

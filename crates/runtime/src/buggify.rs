@@ -26,13 +26,14 @@ const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str
 }
 
 /// All points.
-pub const POINTS: [Point; 19] = [
+pub const POINTS: [Point; 20] = [
     alone("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     alone("early_seal", 600, "the writer seals its last batch although the log is busy"),
     alone("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
     alone("one_open_segment", 1_000, "a node closes the files of each old segment as soon as it reads another one"),
     alone("tail_forgotten", 1_000, "entries are read back from the disk although they were just written"),
     alone("few_records", 600, "a read gives one record although it may give more"),
+    alone("small_scrub_step", 600, "a step of the scrub reads less than most entries have"),
     alone("late_read", 100, "a read waits for 300 ms after it has looked up the place of its records"),
     alone("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
     alone("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),

@@ -4,6 +4,7 @@ mod acked_survives;
 pub mod availability;
 pub mod cuts;
 mod exactly_once;
+pub mod files;
 pub mod gossip;
 pub mod groups;
 mod in_order;
@@ -29,7 +30,7 @@ use crate::history::{History, Violation};
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 25] = [
+pub const ALL: [(&str, Check); 26] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -52,6 +53,7 @@ pub const ALL: [(&str, Check); 25] = [
     ("groups", noticed),
     ("limits", noticed),
     ("same state", noticed),
+    ("status", noticed),
     ("mirror", noticed),
     ("backup", noticed),
     ("situation", noticed),

@@ -15,7 +15,7 @@ mod versions;
 
 pub use groups::Group;
 pub use partition::{Committed, Partition};
-pub use topics::Topic;
+pub use topics::{RecordCounts, Topic};
 pub use versions::Versions;
 
 use crate::histories::Place;

@@ -17,6 +17,12 @@ pub struct Topic {
     pub configs: BTreeMap<&'static str, String>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordCounts {
+    pub kept: u64,
+    pub appended: u64,
+}
+
 impl Topic {
     pub fn retention(&self) -> Retention {
         let limit = |name| self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0);
@@ -35,6 +41,14 @@ impl Model {
     pub fn partition(&self, place: Place) -> Result<&Partition, String> {
         let id = self.partition_ids.get(&place.topic_id).and_then(|ids| ids.get(place.partition as usize));
         id.map(|id| &self.partitions[id]).ok_or_else(|| "no entry has created this partition".to_owned())
+    }
+
+    /// For all partitions together.
+    pub fn record_counts(&self) -> RecordCounts {
+        RecordCounts {
+            kept: self.partitions.values().map(|partition| partition.live().count() as u64).sum(),
+            appended: self.partitions.values().map(|partition| partition.records.len() as u64).sum(),
+        }
     }
 
     /// Checks the removal of all entries before `end_index` from a node's log.

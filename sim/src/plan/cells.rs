@@ -10,7 +10,8 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 74] = [
+const RARE: [&str; 75] = [
+    "node_inspected",
     "kafka_fetch_of_several_partitions",
     "silent_member_removed",
     "restored_to_a_point_in_time",

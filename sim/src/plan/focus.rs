@@ -175,7 +175,7 @@ fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 }
 
 /// While the disk of a follower stalls, the other nodes commit the entries that wait for it. The follower loses power
-/// when it writes them.
+/// when it writes them. In the end, an operator replaces it.
 fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 64 << 10;
     (plan.workload.record_bytes_max, plan.workload.pause_ms_mean, plan.trouble_ms) = (2 << 10, 80, 2_000);
@@ -185,6 +185,8 @@ fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
         let loss = Fault::CrashAtPoint { point, skip: 1, at: At::Before, power_seed, within_ms: 300, down_ms: 1 };
         plan.then(Target::Node(2), loss, 510);
     }
+    plan.trouble_ms += 500;
+    plan.then(Target::Node(2), Fault::Replace { down_ms: 100, for_ms: 3_000 }, 3_000);
 }
 
 /// Only retention trims, by an age that is not much longer than a time count. Each leader counts the time, and neither

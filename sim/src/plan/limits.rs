@@ -1,6 +1,7 @@
 //! Tiny limits for the state of the log, so that a run of a few seconds reaches them.
 
 use rand::RngExt;
+use seedlog_log::State;
 use seedlog_runtime::rng::keyed;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,20 @@ pub struct Limits {
 impl Limits {
     /// The bytes of all groups, if their number is limited.
     pub const GROUP_BYTES: usize = 4_000;
+
+    /// A new leader does not know which entries its predecessor has admitted, so the state may reach twice its limits.
+    ///
+    /// # Errors
+    /// Names a limit that the state exceeds by more.
+    pub fn check(&self, state: &State) -> Result<(), String> {
+        let within = |what, used: usize, limit: usize| match limit {
+            1.. if used > 2 * limit => Err(format!("the log has {used} {what}, and the limit is {limit}")),
+            _ => Ok(()),
+        };
+        within("bytes of producers", state.producers.bytes(), self.producer_bytes)?;
+        within("groups", state.groups.len(), self.groups)?;
+        within("bytes of groups", state.groups.bytes(), if self.groups > 0 { Limits::GROUP_BYTES } else { 0 })
+    }
 
     pub(super) fn draw(seed: u64) -> Limits {
         let mut rng = keyed(seed, &["plan".into(), "limits".into()]);

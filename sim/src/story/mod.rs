@@ -82,8 +82,9 @@ fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
 }
 
 /// The last events of the whole run and of the `named` nodes and clients. If no node is named, those of all nodes.
-fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, with_disks: bool) -> Vec<Line<'a>> {
+fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_section: bool) -> Vec<Line<'a>> {
     let names_a_node = named.iter().any(|subject| matches!(subject, Subject::Node(_)));
+    let with_disks = names_a_node && is_only_section;
     let mut by_subject: BTreeMap<Subject, Vec<&Event>> = BTreeMap::new();
     for event in events {
         let (subject, kind) = meaning(&event.text).unwrap_or((Subject::World, Kind::Admin));
@@ -97,7 +98,7 @@ fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, with_disks: bool) ->
         }
     }
 
-    let count = if with_disks { LAST_LINES_MAX } else { CONTEXT_LINES_MAX };
+    let count = if is_only_section { LAST_LINES_MAX } else { CONTEXT_LINES_MAX };
     let mut lines: Vec<_> =
         by_subject.into_values().flat_map(|events| fold(events).into_iter().rev().take(count)).collect();
     // Events of the same time keep the order that they have in the trace.
@@ -153,6 +154,6 @@ mod tests {
             told("node abc has lost its vote", &events),
             ["node 2 disk write at 16  [and 1 like it since 0.000s]", "heal"]
         );
-        assert_eq!(told("no node leads", &events).len(), 3);
+        assert_eq!(told("no node leads", &events).len(), 2);
     }
 }

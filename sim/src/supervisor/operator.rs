@@ -3,7 +3,7 @@
 use super::{Action, Supervisor};
 use crate::world::now_ns;
 use madsim::runtime::Handle;
-use seedlog_raft::Peer;
+use seedlog_raft::{ChangeError, Peer};
 
 /// How often the operator repeats the request until it succeeds.
 const ASK_EVERY_MS: u64 = 150;
@@ -46,8 +46,18 @@ impl Supervisor {
         let world = self.world.clone();
         // The request may be refused, or come after the autopilot's; the checks must hold in all cases.
         drop(handle.spawn(async move {
-            if agent.node().membership().replace_member(old, new, Some(peer)).await.is_ok() {
-                world.fired("replaced_by_an_operator");
+            let called_ns = now_ns();
+            let replaced = agent.node().membership().replace_member(old, new, Some(peer)).await;
+            let was_connected = world.lock().health.connected().is_some_and(|since_ns| since_ns < called_ns);
+            match replaced {
+                Ok(()) => world.fired("replaced_by_an_operator"),
+                Err(error @ ChangeError::NoLiveMajority { .. }) if was_connected => {
+                    world.complain(
+                        "liveness",
+                        format!("all nodes run and are connected, but a replacement fails: {error}"),
+                    );
+                }
+                Err(_) => {}
             }
         }));
     }

@@ -28,7 +28,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 12] = [
+const READING: [&str; 13] = [
     "GetOffsets",
     "CommitOffsets",
     "DescribeGroup",
@@ -41,6 +41,7 @@ const READING: [&str; 12] = [
     "ListTopics",
     "KafkaFetch",
     "KafkaMetadata",
+    "KafkaBrokers",
 ];
 const CHANGING: [&str; 16] = [
     "DeleteGroup",
@@ -61,7 +62,7 @@ const CHANGING: [&str; 16] = [
     "Room",
 ];
 /// The tenant needs these calls for its own topic.
-const WITHOUT_A_TOPIC: [&str; 2] = ["GetServers", "RegisterProducer"];
+const WITHOUT_A_TOPIC: [&str; 3] = ["GetServers", "KafkaBrokers", "RegisterProducer"];
 const OF_THE_TENANT: &str = NAMES[0];
 
 /// Nodes read their policy again within this time.

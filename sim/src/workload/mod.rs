@@ -13,6 +13,8 @@ mod exactly_once;
 mod fencer;
 mod fetcher;
 #[cfg(madsim)]
+mod inspector;
+#[cfg(madsim)]
 mod intruder;
 mod kafka;
 mod late;
@@ -476,6 +478,14 @@ impl Clients {
     pub async fn read_damaged(&self, plan: &Plan, world: &World, node: u32) {
         let reading = reader::read_damaged(plan.clone(), world.clone(), node);
         self.reader.spawn(reading).await.expect("the reader does not panic");
+    }
+
+    #[cfg(madsim)]
+    pub async fn inspect(&self, plan: &Plan, world: &World, node: u32) {
+        self.reader
+            .spawn(inspector::inspect(plan.clone(), world.clone(), node))
+            .await
+            .expect("the reader does not panic");
     }
 
     /// Starts a new cluster from a backup, if this run has backups.

@@ -6,7 +6,7 @@
 use crate::node::Node;
 use crate::stop::StopReason;
 use seedlog_log::{Scrub, Scrubbed};
-use seedlog_runtime::{clock, select};
+use seedlog_runtime::{buggify, clock, select};
 use std::time::Duration;
 
 /// How many bytes one step reads.
@@ -65,9 +65,10 @@ async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
         return Err(reason);
     }
     let mut taken = std::mem::replace(scrub, Scrub::new(node.group.repairer.clone()));
+    let step_bytes = if buggify!("small_scrub_step") { 256 } else { STEP_BYTES };
     let (back, scrubbed) = node
         .read_disk(move || {
-            let scrubbed = taken.step(STEP_BYTES);
+            let scrubbed = taken.step(step_bytes);
             (taken, scrubbed)
         })
         .await;

@@ -4,6 +4,7 @@
 //! assignment and commit its offsets.
 
 use super::*;
+use crate::plan::Limits;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset, TopicOffsets};
 use seedlog_client::kafka::consumer::{self, Subscription};
 use seedlog_client::kafka::messages::{
@@ -108,11 +109,14 @@ impl Crowd {
     /// Returns whether the leader had space for the commit.
     async fn commit_as(&mut self, filler: usize, metadata_bytes: usize) -> Option<bool> {
         let offsets = vec![PartitionOffset { metadata: "m".repeat(metadata_bytes), ..PartitionOffset::default() }];
-        let what = match self.caller.client().commit(&format!("crowd-{filler}"), offsets).await {
+        let group = format!("crowd-{filler}");
+        let called_ns = now_ns();
+        let what = match self.caller.client().commit(&group, offsets).await {
             Ok(()) => return Some(true),
             Err(Error::Server(ApiError::GroupRefused { what, .. })) => what,
             Err(_) => return None,
         };
+        self.check_refusal(&group, called_ns, metadata_bytes, &what);
         self.maker.world.fired(match () {
             () if what.starts_with("the cluster has") => "too_many_groups",
             () if what.starts_with("the members and offsets") => "large_group_refused",
@@ -120,6 +124,24 @@ impl Crowd {
             () => "group_growth_refused",
         });
         Some(false)
+    }
+
+    /// The limit that a refusal names must be near.
+    fn check_refusal(&self, group: &str, called_ns: u64, metadata_bytes: usize, what: &str) {
+        let world = &self.maker.world;
+        let Some((_, leader)) = world.leader().filter(|_| world.is_healthy_since(called_ns)) else { return };
+        let groups = leader.node().monitor().state().groups;
+        let is_right = match () {
+            () if what.starts_with("the cluster has") => groups.get(group).is_none(),
+            () if what.starts_with("the members and offsets") => metadata_bytes > Limits::GROUP_BYTES / 5,
+            // Groups may have expired since.
+            () if self.maker.plan.config.group_retention_ms < self.maker.plan.trouble_ms => true,
+            () => groups.bytes() + metadata_bytes > Limits::GROUP_BYTES / 2,
+        };
+        if !is_right {
+            let used = format!("{} groups have {} bytes", groups.len(), groups.bytes());
+            world.complain("limits", format!("{used}, and group {group} cannot commit {metadata_bytes} bytes: {what}"));
+        }
     }
 
     async fn use_admission(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {

@@ -45,6 +45,11 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             let topics = Some(vec![MetadataTopic::named(name)]);
             connection.call(&MetadataRequest { topics, ..Default::default() }).await?.topics[0].error
         }
+        "KafkaBrokers" => {
+            let response = connection.call(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?;
+            let tells_nothing = response.cluster_id.is_none() && response.brokers.len() <= 1;
+            if tells_nothing { ErrorCode::TOPIC_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
+        }
         other => unreachable!("no call {other}"),
     })
 }

@@ -1,6 +1,7 @@
 //! The operator's requests about its topic and the cluster.
 
 use super::*;
+use crate::machine::DEFAULT_PARTITIONS;
 use crate::model::Topic;
 use seedlog_client::kafka::messages::{
     AlterConfigsRequest, ByResource, Config, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
@@ -42,7 +43,7 @@ impl Operator {
     pub(super) async fn create_topic(&mut self) -> Option<()> {
         let configs = self.draw_configs();
         let validate_only = self.maker.rng.random_bool(0.2);
-        let partitions = self.maker.rng.random_range(1..=2);
+        let partitions = [-1, 1][self.maker.rng.random_range(0..2)];
         let replication_factor = [-1, 1][self.maker.rng.random_range(0..2)];
         let name = SCRATCH_TOPIC.to_owned();
         let topics =
@@ -57,10 +58,10 @@ impl Operator {
         self.expect_topic(None, |topic| topic.id);
         self.expect_configs(configs, validate_only);
         if !validate_only {
-            self.expect_topic(Some(partitions), |topic| topic.partitions.cast_signed());
+            self.expect_topic(Some(u32::try_from(partitions).unwrap_or(DEFAULT_PARTITIONS)), |topic| topic.partitions);
             self.maker.world.fired("kafka_topic_created");
         }
-        Some(())
+        self.list_topics().await
     }
 
     pub(super) async fn add_partitions(&mut self) -> Option<()> {
@@ -95,6 +96,18 @@ impl Operator {
             self.succeeded(error)?;
         }
         self.expect_topic(None, |topic| topic.id);
+        self.list_topics().await
+    }
+
+    /// Any node must know of a creation or a deletion at once.
+    async fn list_topics(&mut self) -> Option<()> {
+        self.session.move_on();
+        let topics = self.call(MetadataRequest { topics: None, ..Default::default() }).await?.topics;
+        for topic in &topics {
+            self.expect("the code", topic.error, ErrorCode::NONE);
+        }
+        let listed = topics.iter().find(|topic| topic.name.as_deref() == Some(SCRATCH_TOPIC));
+        self.expect_topic(listed.map(|topic| topic.partitions.len()), |topic| topic.partitions as usize);
         Some(())
     }
 

@@ -1,0 +1,152 @@
+//! At the end of a run, an operator inspects a healthy node as `status`, `doctor`, `node scrub`, `topic list` and
+//! `group describe` do. What the node reports must be true.
+
+use super::*;
+use seedlog_api::v1::{Certainty as Likelihood, Group, Role, Server};
+use seedlog_client::kafka::messages::EARLIEST;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+/// The findings that earlier faults and tiny limits can leave behind.
+const LASTING: [&str; 4] = ["DISK_LOSES_DATA", "ENTRIES_LOST", "NEAR_LIMIT", "SPACE_HELD_BACK"];
+
+struct Inspector {
+    world: World,
+    client: Client,
+    node: u32,
+    began_ns: u64,
+}
+
+pub async fn inspect(plan: Plan, world: World, node: u32) {
+    let inspector = Inspector { client: Caller::of(&plan, node).fresh(), world, node, began_ns: now_ns() };
+    let inspected = async {
+        inspector.topics().await?;
+        inspector.groups().await?;
+        inspector.status(&plan).await?;
+        inspector.diagnosis().await
+    };
+    match inspected.await {
+        Ok(()) => inspector.world.fired("node_inspected"),
+        Err(Error::Server(error)) => inspector.expect("the error", Some(error.to_string()), None),
+        // The network may lose a connection.
+        Err(_) => {}
+    }
+}
+
+impl Inspector {
+    fn expect<T: PartialEq + Debug>(&self, what: &str, reported: T, expected: T) {
+        if reported != expected && self.world.is_healthy_since(self.began_ns) {
+            self.world
+                .complain("status", format!("node {} reports {what} {reported:?}, expected {expected:?}", self.node));
+        }
+    }
+
+    async fn topics(&self) -> Result<(), Error> {
+        let listed = self.client.list_topics().await?;
+        for place in self.world.living() {
+            let topic = listed.topics.iter().find(|topic| topic.id == place.topic_id);
+            let reported =
+                topic.and_then(|topic| topic.partitions.get(place.partition as usize)).copied().unwrap_or_default();
+            let range = Said::Range { first: reported.first_offset, next: reported.next_offset };
+            said(&self.world, READER, place, self.began_ns, range);
+
+            let last_time_ms = {
+                let model = &self.world.lock().model;
+                let last =
+                    model.partition(place).ok().and_then(|it| it.records.range(..reported.next_offset).next_back());
+                last.map_or(0, |(_, last)| last.record.append_time_ms)
+            };
+            self.expect(&format!("for {place} the last append time"), reported.last_time_ms, last_time_ms);
+            self.expect(
+                &format!("that {place} has bytes:"),
+                reported.bytes > 0,
+                reported.first_offset < reported.next_offset,
+            );
+        }
+        Ok(())
+    }
+
+    async fn groups(&self) -> Result<(), Error> {
+        let listed = self.client.list_groups().await?;
+        let names = self.world.lock().model.group_names();
+        for name in names {
+            self.check_group(&name, listed.iter().find(|group| group.name == name));
+        }
+
+        let Some(last) = listed.last() else { return Ok(()) };
+        match self.client.describe_group(&last.name).await {
+            Err(Error::Server(ApiError::UnknownGroup { .. })) => self.check_group(&last.name, None),
+            described => self.check_group(&last.name, Some(&described?)),
+        }
+        Ok(())
+    }
+
+    fn check_group(&self, name: &str, reported: Option<&Group>) {
+        let mut offsets = BTreeMap::new();
+        let mut starts = BTreeMap::new();
+        for topic in reported.iter().flat_map(|group| &group.topics) {
+            for partition in &topic.partitions {
+                let Some(offset) = partition.offset else { continue };
+                let place = format!("{}#{}/{}", topic.name, topic.id, partition.partition);
+                starts.insert(place.clone(), partition.first_offset.cast_signed());
+                offsets.insert(place, offset.cast_signed());
+                let lag = partition.next_offset.saturating_sub(offset.max(partition.first_offset));
+                self.expect(&format!("for group {name} the lag"), partition.lag, Some(lag));
+            }
+        }
+
+        let reported = reported.map(|group| (group.generation, group.members.len(), offsets));
+        self.world.verify("status", format_args!("node {} describes group {name}", self.node), |model| {
+            model.group(name).explains(self.began_ns, reported, |group| {
+                let mut group = group.clone()?;
+                for (place, offset) in group.offsets.iter_mut().filter(|(_, offset)| **offset == EARLIEST) {
+                    *offset = starts.get(place).copied().unwrap_or(EARLIEST);
+                }
+                Some((group.generation, group.members.len(), group.offsets))
+            })
+        });
+    }
+
+    async fn status(&self, plan: &Plan) -> Result<(), Error> {
+        let before = self.world.lock().model.record_counts();
+        let servers = self.client.servers().await?;
+        let leader = self.world.leader().map(|(number, _)| number);
+        let find = |number| {
+            let id = format!("{:016x}", self.world.id_of(number).unwrap_or(0));
+            servers.iter().find(|server| server.id == id).cloned().unwrap_or_default()
+        };
+        for number in 1..=plan.nodes {
+            let server = find(number);
+            let role = if leader == Some(number) { Role::Leader } else { Role::Voter };
+            self.expect("the role", (server.role(), server.is_leader), (role, role == Role::Leader));
+            self.expect("the name", server.name, crate::machine::name(plan.site, number));
+        }
+
+        let Server { term, heartbeat_ms, not_ready, kept_records, appended_records, disk_free_bytes, .. } =
+            find(self.node);
+        self.expect("the term", term, self.world.term());
+        self.expect("the heartbeat", heartbeat_ms, plan.config.heartbeat_ms);
+        self.expect("that it is not ready:", &*not_ready, "");
+        self.expect("a full disk:", disk_free_bytes.filter(|bytes| *bytes < plan.config.reserve_bytes), None);
+        self.expect("the kept records", kept_records, before.kept);
+        self.expect("the appended records", appended_records, before.appended);
+        Ok(())
+    }
+
+    async fn diagnosis(&self) -> Result<(), Error> {
+        let findings = self.client.diagnose(false).await?.findings;
+        let mut certain = findings.into_iter().filter(|it| it.certainty() == Likelihood::Certain);
+        // The clients of groups commit strange offsets on purpose.
+        self.expect(
+            "the finding",
+            certain.find(|it| !LASTING.contains(&&*it.reason) && !it.reason.starts_with("GROUP")),
+            None,
+        );
+
+        let scrubbed = self.client.scrub(|_| {}).await?;
+        self.expect("damaged segments:", scrubbed.damaged_segments, 0);
+        self.expect("lost entries:", scrubbed.lost, Vec::new());
+        self.expect("that the scrub has read the log:", scrubbed.done && scrubbed.bytes > 0, true);
+        Ok(())
+    }
+}
