@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub fn check(history: &History) -> Result<(), Violation> {
     let mut next: BTreeMap<u32, u64> = BTreeMap::new();
     for seen in &history.seen {
-        let Some(expected) = next.insert(seen.client, seen.offset + 1) else { continue };
+        let expected = next.insert(seen.client, seen.offset + 1).unwrap_or(0);
         if seen.offset < expected || (seen.offset > expected && seen.offset > history.trimmed_to(seen.at_ns)) {
             let start = history.trimmed_to(seen.at_ns);
             let what = format!(
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn reading_on_and_skipping_trimmed_records_pass() {
-        assert!(reads(&[3, 4, 5], 0));
+        assert!(reads(&[0, 1, 2], 0));
         assert!(reads(&[3, 7, 8], 7));
     }
 
@@ -47,7 +47,7 @@ mod tests {
             let mut history = history(&[], &[], &[]);
             history.knows_trims = true;
             history.starts_at(7, trimmed_ns, true);
-            history.seen = vec![seen(3, "x"), seen(7, "x")];
+            history.seen = vec![seen(0, "x"), seen(7, "x")];
             check(&history).is_ok()
         };
         assert_eq!([1, 3].map(passes), [true, false]);
@@ -55,8 +55,9 @@ mod tests {
 
     #[test]
     fn canaries_a_gap_a_repeat_and_a_step_back() {
-        assert!(!reads(&[3, 5], 0));
-        assert!(!reads(&[3, 3], 0));
+        assert!(!reads(&[3, 5], 3));
+        assert!(!reads(&[3, 3], 3));
+        assert!(!reads(&[3, 4], 2));
         assert!(!reads(&[3, 4, 2], 9));
     }
 }

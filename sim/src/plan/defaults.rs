@@ -67,6 +67,7 @@ impl Default for Workload {
             callers: 0,
             resumers: 0,
             cluster_consumers: 0,
+            returning_consumer: false,
             kafka_producers: 0,
             kafka_readers: 0,
             kafka_admin: false,

@@ -147,6 +147,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         resumers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "resumers".into()]).random_bool(0.3)),
         callers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "callers".into()]).random_bool(0.3)),
         cluster_consumers,
+        returning_consumer: keyed(seed, &["plan".into(), "workload".into(), "returning".into()]).random_bool(0.4),
         kafka_producers: has_kafka.into(),
         kafka_readers: has_kafka.into(),
         kafka_admin: has_kafka,

@@ -174,6 +174,8 @@ pub struct Workload {
     pub resumers: u32,
     /// Clients that find a node by themselves and follow the tail.
     pub cluster_consumers: u32,
+    /// Whether such a client begins at offset 0 when the faults end.
+    pub returning_consumer: bool,
     /// Idempotent producers that speak Kafka's protocol.
     pub kafka_producers: u32,
     /// Readers that speak Kafka's protocol.

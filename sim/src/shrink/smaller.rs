@@ -150,7 +150,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 13] = [
+    let changes: [fn(&mut Plan); 14] = [
+        |plan| plan.workload.returning_consumer = false,
         |plan| plan.workload.kafka_operator = false,
         |plan| plan.workload.kafka_admin = false,
         |plan| plan.limits.producer_bytes = 0,

@@ -20,7 +20,8 @@ pub fn fold<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Line<'a>> {
     let mut lines: Vec<Line<'a>> = Vec::new();
     for event in events {
         let mut line = Line { last: event, first_ns: event.at_ns, count: 1, shape: shape(&event.text) };
-        if let Some(back) = lines.iter().rev().take(CYCLE_MAX).position(|earlier| earlier.shape == line.shape) {
+        let mut recent = lines.iter().rev().take(CYCLE_MAX).take_while(|earlier| !moves_records(earlier.last));
+        if let Some(back) = recent.position(|earlier| earlier.shape == line.shape) {
             let earlier = lines.remove(lines.len() - 1 - back);
             line.first_ns = earlier.first_ns;
             line.count += earlier.count;
@@ -28,6 +29,11 @@ pub fn fold<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Line<'a>> {
         lines.push(line);
     }
     lines
+}
+
+/// Each append, relocation and trim has its own line, and separates the events before it from those after it.
+fn moves_records(event: &Event) -> bool {
+    event.text.starts_with("entry ") && event.text.contains(" offsets ")
 }
 
 /// The text without its numbers, except that of a node at its start.

@@ -235,8 +235,18 @@ pub fn produced(Delivered { offset, repeated, partition, topic_id }: Delivered) 
 
 /// Follows the tail. Only trimmed records may be missing.
 pub async fn tail(maker: Maker) {
+    tail_from(maker, Start::Earliest).await;
+}
+
+/// A consumer that was down for most of the run. A trim may have passed the offset that it has stored.
+pub async fn return_late(maker: Maker) {
+    madsim::time::sleep(Duration::from_millis(maker.plan.trouble_ms)).await;
+    tail_from(maker, Start::Offset(0)).await;
+}
+
+async fn tail_from(maker: Maker, start: Start) {
     let Maker { client: number, place, mut rng, plan, world, .. } = maker;
-    let mut tail = find_at(number, &plan, place).tail(Start::Earliest);
+    let mut tail = find_at(number, &plan, place).tail(start);
     loop {
         let error = match tail.next().await {
             Ok(record) => {

@@ -170,6 +170,7 @@ const RESUMERS: u32 = 560;
 const COPIER: u32 = 570;
 const BY_NAME: u32 = 580;
 const CLUSTER_CONSUMERS: u32 = 600;
+const RETURNING_CONSUMER: u32 = 610;
 const OLD_TOPIC: u32 = 750;
 const LATE: u32 = 800;
 const SLOW_TAILS: u32 = 820;
@@ -324,6 +325,9 @@ impl Clients {
                 _ => node.spawn(spread(client).read(|maker| cluster::tail_topic(maker, |_| {}))),
             });
         }
+        if plan.workload.returning_consumer {
+            reading.push(self.admin.spawn(busy(RETURNING_CONSUMER).read(cluster::return_late)));
+        }
         let lasting = |post: topics::Post| {
             let stays = |(topic, _): &(&str, u32)| !plan.deletes(topic);
             let partition = Some(post.partition).filter(stays).unwrap_or((Place::DEFAULT.topic, 0));
@@ -344,7 +348,8 @@ impl Clients {
         #[cfg(madsim)]
         {
             if plan.limits.groups > 0 {
-                writing.push(self.admin.spawn(lasting(anywhere(CROWD)).write(kafka::crowd::fill_groups)));
+                writing
+                    .push(self.admin.spawn(post(CROWD, (plan.topic_of_groups(), 0)).write(kafka::crowd::fill_groups)));
             }
             if plan.limits.exact_topics {
                 writing.push(self.admin.spawn(lasting(anywhere(CROWD + 1)).write(kafka::crowd::exceed_topics)));
