@@ -51,5 +51,6 @@ pub fn add(report_of_source: &mut Report, plan: &Plan, there: &World) {
         found.what.insert_str(0, "in the destination: ");
         violations.push(found);
     }
+    violations.sort_by(|a, b| a.at_s.unwrap_or(f64::MAX).total_cmp(&b.at_s.unwrap_or(f64::MAX)));
     story.extend(destination.story);
 }

@@ -30,7 +30,10 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
 }
 
 fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
-    let WrittenEntry { entry, state, .. } = &proposed.written;
+    let WrittenEntry { previous, entry, state, .. } = &proposed.written;
+    if previous.is_some_and(|previous| previous.term < entry.id.term) {
+        inner.trace.event(now_ns(), format!("a new leader commits its first entry, in term {}", entry.id.term));
+    }
     let applied = inner.model.apply(proposed);
     for event in inner.model.take_events() {
         inner.trace.event(now_ns(), format!("entry {} {event}", entry.id.index));

@@ -478,9 +478,9 @@ impl World {
         }
     }
 
-    /// Whether no node has purged an entry, so that a backup can have no gap.
-    pub fn has_all_entries(&self) -> bool {
-        self.lock().purged.values().all(|end_index| *end_index == 0)
+    /// Whether any node has purged the entry.
+    pub fn is_purged(&self, index: u64) -> bool {
+        self.lock().purged.values().any(|end_index| index < *end_index)
     }
 
     /// Where the log starts now, according to the node that has trimmed the most.

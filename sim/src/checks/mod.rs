@@ -27,6 +27,7 @@ mod topics;
 
 use crate::histories::Histories;
 use crate::history::{History, Violation};
+use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
@@ -62,18 +63,17 @@ pub const ALL: [(&str, Check); 26] = [
 /// Runs all checks for each partition. The earliest violation comes first, and those without a time come last.
 pub fn check(histories: &mut Histories) -> Vec<Violation> {
     histories.close();
-    let mut found: Vec<Violation> = Vec::new();
-    let concluded = ALL.iter().filter_map(|(_, check)| {
-        histories.partitions.iter().find_map(|(place, history)| {
-            check(history).err().map(|found| Violation { what: format!("in {place}, {}", found.what), ..found })
-        })
-    });
-    for violation in histories.complaints.iter().cloned().chain(topics::check(histories).err()).chain(concluded) {
-        if found.iter().all(|earlier| earlier.check != violation.check) {
-            found.push(violation);
+    let mut found = histories.complaints.clone();
+    found.extend(topics::check(histories).err());
+    for (_, check) in ALL {
+        for (place, history) in &histories.partitions {
+            found.extend(check(history).err().map(|it| Violation { what: format!("in {place}, {}", it.what), ..it }));
         }
     }
+
     found.sort_by_key(|violation| violation.at_ns.unwrap_or(u64::MAX));
+    let mut failed = BTreeSet::new();
+    found.retain(|violation| failed.insert(violation.check));
     found
 }
 

@@ -3,7 +3,9 @@
 use super::{Committed, Mismatch, Model, Partition, Versions};
 use crate::histories::Place;
 use seedlog_api::v1::StoredBatch;
-use seedlog_log::{Append, ConfigChange, Outcome, PartitionId, Retention, TopicChange, TopicId, Topics, WrittenEntry};
+use seedlog_log::{
+    Append, ConfigChange, Outcome, PartitionId, ProducerSequence, Retention, TopicChange, TopicId, Topics, WrittenEntry,
+};
 use std::collections::BTreeMap;
 
 /// More than a batch takes in a segment beside the payload of its entry.
@@ -123,7 +125,11 @@ impl Model {
         let partition = self.partitions.entry(append.partition).or_default();
         let first_offset = partition.end();
         let end = first_offset + u64::from(append.batch.count());
-        let event = format!("appends offsets {first_offset}..{end} to {}", partition.name);
+        let mut event =
+            format!("appends offsets {first_offset}..{end} to {} in term {}", partition.name, entry.id.term);
+        if let Some(ProducerSequence { id, epoch, sequence }) = append.batch.producer() {
+            event += &format!(", with producer id {id}, epoch {epoch} and sequence {sequence}");
+        }
         let mismatch =
             |but| Mismatch { check: "one truth", what: format!("entry {} {event}, but {but}", entry.id.index) };
         if partition.is_deleted || *outcome != (Outcome::Appended { first_offset, count: append.batch.count() }) {

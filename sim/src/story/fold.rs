@@ -1,5 +1,6 @@
 //! Folds repeated events, so that a report has room for the others.
 
+use crate::event::{Subject, meaning};
 use crate::trace::Event;
 
 /// The longest text of a line, in bytes.
@@ -15,13 +16,14 @@ pub struct Line<'a> {
     shape: String,
 }
 
-/// Each line stands at the place of its last event.
-pub fn fold<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Line<'a>> {
+/// Each line stands at the place of its last event. An event that `stands_alone` separates those before it from
+/// those after it.
+pub fn fold<'a>(events: impl IntoIterator<Item = &'a Event>, stands_alone: impl Fn(&Event) -> bool) -> Vec<Line<'a>> {
     let mut lines: Vec<Line<'a>> = Vec::new();
     for event in events {
         let mut line = Line { last: event, first_ns: event.at_ns, count: 1, shape: shape(&event.text) };
-        let mut recent = lines.iter().rev().take(CYCLE_MAX).take_while(|earlier| !moves_records(earlier.last));
-        if let Some(back) = recent.position(|earlier| earlier.shape == line.shape) {
+        let mut recent = lines.iter().rev().take(CYCLE_MAX).take_while(|earlier| !stands_alone(earlier.last));
+        if let Some(back) = recent.position(|earlier| earlier.shape == line.shape && !is_jump(earlier.last, event)) {
             let earlier = lines.remove(lines.len() - 1 - back);
             line.first_ns = earlier.first_ns;
             line.count += earlier.count;
@@ -31,19 +33,24 @@ pub fn fold<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Line<'a>> {
     lines
 }
 
-/// Each append, relocation and trim has its own line, and separates the events before it from those after it.
-fn moves_records(event: &Event) -> bool {
-    event.text.starts_with("entry ") && event.text.contains(" offsets ")
+/// A consumer's line must not hide a gap or a step back.
+fn is_jump(earlier: &Event, later: &Event) -> bool {
+    let offset = |event: &Event| event.text.split_once(" reads offset ")?.1.split(' ').next()?.parse::<u64>().ok();
+    offset(earlier).zip(offset(later)).is_some_and(|(earlier, later)| later != earlier + 1)
 }
 
-/// The text without its numbers, except that of a node at its start.
+/// The text without its numbers, except those of its node or client, of partitions, and of quoted names.
 fn shape(text: &str) -> String {
-    let kept = if text.starts_with("node ") { 2 } else { 0 };
-    let words = text.split(|c: char| !c.is_alphanumeric()).enumerate();
-    words
-        .filter(|(nth, word)| *nth < kept || !word.contains(|c: char| c.is_ascii_digit()))
-        .map(|(_, word)| word)
-        .collect()
+    let has_subject = meaning(text).is_some_and(|(subject, _)| subject != Subject::World);
+    let mut shape = String::new();
+    for (nth, word) in text.split(' ').enumerate() {
+        if (nth == 1 && has_subject) || word.contains('#') || word.starts_with('"') {
+            shape += word;
+        } else {
+            shape.extend(word.split(|c: char| !c.is_alphanumeric()).filter(|part| !part.contains(char::is_numeric)));
+        }
+    }
+    shape
 }
 
 impl Line<'_> {

@@ -36,7 +36,10 @@ pub fn tell(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Optio
 
     let subject = Mentions::of(&violation.what);
     if let Some(title) = subject.title() {
-        let mut lines = shown(fold(touching(events, &subject)));
+        let moves_the_record = |event: &Event| {
+            subject.offsets.is_some() && event.text.starts_with("entry ") && event.text.contains(" offsets ")
+        };
+        let mut lines = shown(fold(touching(events, &subject), moves_the_record));
         if let Some(excess @ 1..) = lines.len().checked_sub(TOUCHING_LINES_MAX) {
             let first = TOUCHING_LINES_MAX / 4;
             lines.splice(first..first + excess, [format!("{:>13}  {excess} more lines", "..")]);
@@ -100,7 +103,7 @@ fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_section: boo
 
     let count = if is_only_section { LAST_LINES_MAX } else { CONTEXT_LINES_MAX };
     let mut lines: Vec<_> =
-        by_subject.into_values().flat_map(|events| fold(events).into_iter().rev().take(count)).collect();
+        by_subject.into_values().flat_map(|events| fold(events, |_| false).into_iter().rev().take(count)).collect();
     // Events of the same time keep the order that they have in the trace.
     lines.sort_by_key(|line| std::ptr::from_ref(line.last));
     lines

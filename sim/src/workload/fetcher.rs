@@ -191,8 +191,8 @@ pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record
     let mut times = Vec::new();
     let mut expected = None;
     for Record { offset, value, append_time_ms, .. } in records {
-        if expected.is_some_and(|expected| expected != offset) {
-            let what = format!("client {client} got offset {offset} of {place} where {expected:?} was next");
+        if let Some(expected) = expected.filter(|expected| *expected != offset) {
+            let what = format!("client {client} must get offset {expected} of {place} next, and got {offset}");
             world.complain("in order", what);
         }
         expected = Some(offset + 1);

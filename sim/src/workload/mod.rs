@@ -340,6 +340,7 @@ impl Clients {
             reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::tail)));
         }
         if plan.workload.kafka_admin {
+            #[cfg(madsim)]
             reading.push(self.admin.spawn(lasting(anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
             for (topic, _) in plan.topics().into_iter().filter(|(topic, _)| plan.deletes(topic)) {
                 reading.push(self.admin.spawn(post(KAFKA_BY_ID, (topic, 0)).read(kafka::by_id::fetch)));

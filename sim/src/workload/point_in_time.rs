@@ -9,36 +9,41 @@ use seedlog_runtime::rng::keyed;
 use std::path::Path;
 use std::sync::Arc;
 
+type Failure = Box<dyn std::error::Error>;
+
 /// `target` has all records that the cluster still has.
-pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<(), Box<dyn std::error::Error>> {
-    let mut rng = keyed(seed, &["point in time".into()]);
+pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<(), Failure> {
     let place = world.busy().expect("all topics exist in the end");
     let chosen = {
         let model = &world.lock().model;
         let batch_ends = model.partition(place)?.live().filter(|it| it.batch_bytes > 0);
-        batch_ends.choose(&mut rng).cloned()
+        batch_ends.choose(&mut keyed(seed, &["point in time".into()])).cloned()
     };
     let Some(last) = chosen else { return Ok(()) };
-    let until = match rng.random_bool(0.5) {
-        true => Until::Offset {
-            topic: place.topic.to_owned(),
-            partition: Some(place.partition),
-            offset: last.record.offset + 1,
-        },
-        false => Until::Time(last.record.append_time_ms.cast_unsigned() + 1),
+
+    let by_offset = Until::Offset {
+        topic: place.topic.to_owned(),
+        partition: Some(place.partition),
+        offset: last.record.offset + 1,
     };
+    restore_until(target, world, &last, by_offset).await?;
+    restore_until(target, world, &last, Until::Time(last.record.append_time_ms.cast_unsigned() + 1)).await
+}
+
+async fn restore_until(target: &mut Target, world: &World, last: &Committed, until: Until) -> Result<(), Failure> {
     let is_restored = |it: &&Committed| match until {
         Until::Time(_) => it.record.append_time_ms <= last.record.append_time_ms,
         _ => it.appended_index <= last.appended_index,
     };
 
     // A backup has gaps where the log was purged first, and a wrong clock makes times useless.
-    let may_refuse = !world.has_all_entries() || (matches!(until, Until::Time(_)) && world.had_a_wrong_clock());
+    let may_refuse =
+        world.is_purged(last.appended_index) || (matches!(until, Until::Time(_)) && world.had_a_wrong_clock());
     let plan = match seedlog_backup::plan(target, Some(until.clone())).await {
         Err(BackupError::NotCovered { .. }) if may_refuse => return Ok(()),
         plan => plan?,
     };
-    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(seed));
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
     let dir = Path::new("/restored");
     plan.write(&disk, dir).await?;
     let log = seedlog_log::open(disk, dir, seedlog_log::Config::default())?;

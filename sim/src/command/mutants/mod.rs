@@ -13,6 +13,7 @@ use rand::seq::SliceRandom as _;
 use sample::{Mutant, Sample};
 use seedlog_runtime::rng::keyed;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 #[derive(Args)]
@@ -43,12 +44,12 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
     let list = read_list(&args.list)?;
     let file = file_of(&root, args.sample);
     let mut sample = if file.exists() { Sample::read(&file)? } else { draw(args, &list, &root, &tree)? };
-    for mutant in sample.mutants.iter_mut().filter(|it| args.holes && it.hole.is_some() && it.caught_by.is_none()) {
-        mutant.seeds = 0;
-    }
     sample.save(&file)?;
 
-    let is_open = |mutant: &Mutant| mutant.caught_by.is_none() && mutant.seeds < args.seeds;
+    let is_open = |mutant: &Mutant| match args.holes {
+        true => mutant.hole.is_some() && mutant.closed_by.is_none(),
+        false => mutant.caught_by.is_none() && mutant.seeds < args.seeds,
+    };
     if sample.mutants.iter().any(is_open) {
         // The build has all mutants of the sample, so that a resumed sweep needs no other.
         let mut variants = Vec::new();
@@ -61,7 +62,10 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
         }
         let switched = tree.with_switch(&variants)?;
         let program = build::build(&tree.path, build::How::Fast, build::CompilerOutput::IfItFails)?;
-        while let Some(nth) = sample.mutants.iter().position(is_open) {
+        for nth in 0..sample.mutants.len() {
+            if !is_open(&sample.mutants[nth]) {
+                continue;
+            }
             if !switched.contains(&program_name(nth)) {
                 return Err(format!("the mutant {} can no longer share a build", sample.mutants[nth].name));
             }
@@ -89,7 +93,9 @@ fn program_name(nth: usize) -> String {
 fn draw(args: &MutantsArgs, list: &[Listed], root: &Path, tree: &Tree) -> Result<Sample, String> {
     let mut used = BTreeSet::new();
     for file in std::fs::read_dir(root.join("sim/bugs/mutants")).into_iter().flatten().flatten() {
-        used.extend(Sample::read(&file.path())?.mutants.into_iter().map(|mutant| mutant.name));
+        if file.path().extension().is_some_and(|extension| extension == "toml") {
+            used.extend(Sample::read(&file.path())?.mutants.into_iter().map(|mutant| mutant.name));
+        }
     }
     let mut candidates: Vec<&Listed> = list.iter().filter(|listed| !used.contains(&listed.name)).collect();
     candidates.shuffle(&mut keyed(args.sample, &["mutants".into()]));
@@ -102,11 +108,11 @@ fn draw(args: &MutantsArgs, list: &[Listed], root: &Path, tree: &Tree) -> Result
         let chosen = candidates.iter().enumerate().filter(|(nth, _)| viable.contains(&program_name(*nth)));
         sample.mutants.extend(chosen.map(|(_, listed)| Mutant { name: listed.name.clone(), ..Mutant::default() }));
         if sample.mutants.len() >= size {
-            break;
+            sample.mutants.truncate(size);
+            return Ok(sample);
         }
     }
-    sample.mutants.truncate(size);
-    Ok(sample)
+    Err(format!("the list has {} usable mutants, and the sample needs {size}", sample.mutants.len()))
 }
 
 /// Removes the variants with compiler errors until the others compile together. Returns their names.
@@ -130,27 +136,43 @@ fn viable(tree: &Tree, mut variants: Vec<Variant>) -> Result<BTreeSet<String>, S
 }
 
 fn sweep(mutant: &mut Mutant, mutated: &Path, original: &Path, args: &MutantsArgs) -> Result<(), String> {
-    run_each(mutated, &[], mutant.seeds..args.seeds, jobs(args.jobs), |result| {
-        mutant.seeds += 1;
-        mutant.caught_by = failed_check(&result);
-        mutant.caught_by.is_none()
-    })
-    .map_err(|error| error.to_string())?;
-    let Some(check) = &mutant.caught_by else {
-        say!("SURVIVED {} seeds: {}", mutant.seeds, mutant.name);
-        return Ok(());
-    };
-
-    let seed = mutant.seeds - 1;
-    let mut is_clean = false;
-    run_each(original, &[], seed..=seed, 1, |result| {
-        is_clean = failed_check(&result).is_none();
-        true
-    })
-    .map_err(|error| error.to_string())?;
-    if !is_clean {
-        return Err(format!("seed {seed} also fails without a mutant"));
+    let first_seed = if args.holes { 0 } else { mutant.seeds };
+    let failure = first_failure(mutated, first_seed..args.seeds, jobs(args.jobs))?;
+    if let Some(Failure { seed, check }) = &failure {
+        if first_failure(original, *seed..seed + 1, 1)?.is_some() {
+            return Err(format!("seed {seed} also fails without a mutant"));
+        }
+        // Another program may have killed the run.
+        if check.contains("signal") && first_failure(mutated, *seed..seed + 1, 1)?.is_none() {
+            return Err(format!("seed {seed} failed only once: {check}"));
+        }
+        say!("caught at seed {seed} by {check}: {}", mutant.name);
+    } else {
+        say!("SURVIVED {} seeds: {}", args.seeds, mutant.name);
     }
-    say!("caught at seed {seed} by {check}: {}", mutant.name);
+
+    if args.holes {
+        mutant.closed_by = failure.map(|Failure { seed, check }| format!("{check}, at seed {seed}"));
+    } else {
+        mutant.seeds = failure.as_ref().map_or(args.seeds, |failure| failure.seed + 1);
+        mutant.caught_by = failure.map(|failure| failure.check);
+    }
     Ok(())
+}
+
+struct Failure {
+    seed: u64,
+    check: String,
+}
+
+fn first_failure(program: &Path, seeds: Range<u64>, jobs: usize) -> Result<Option<Failure>, String> {
+    let mut failure = None;
+    let mut seed = seeds.start;
+    run_each(program, &[], seeds, jobs, |result| {
+        failure = failed_check(&result).map(|check| Failure { seed, check });
+        seed += 1;
+        failure.is_none()
+    })
+    .map_err(|error| error.to_string())?;
+    Ok(failure)
 }

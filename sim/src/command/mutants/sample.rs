@@ -24,6 +24,8 @@ pub struct Mutant {
     pub harmless: Option<String>,
     /// The harm that the simulation missed.
     pub hole: Option<String>,
+    /// The check that catches the hole now. It does not change the score.
+    pub closed_by: Option<String>,
 }
 
 impl Sample {

@@ -1,6 +1,7 @@
 //! Clients that speak Kafka's protocol, and react to its error codes as librdkafka and Java's client do. Only Fetch has
 //! topic ids, so all clients but that of `by_id.rs` work in topics that stay.
 
+#[cfg(madsim)]
 pub mod admin;
 pub mod by_id;
 #[cfg(madsim)]

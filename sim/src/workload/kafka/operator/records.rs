@@ -100,6 +100,7 @@ impl Operator {
         writes.extend_from_within(..);
         writes.shuffle(&mut self.maker.rng);
         for (position, write) in writes {
+            self.maker.world.event(format!("producer {} calls with {position:?}", self.maker.client));
             let next_sequence = if position.epoch == next.epoch { next.sequence } else { 0 };
             if position.epoch < next.epoch {
                 self.produce(&write, ErrorCode::INVALID_PRODUCER_EPOCH).await?;
