@@ -147,12 +147,24 @@ fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// Leaders are cut off with entries whose fate they do not know. Then a node leaves, and must learn of its removal.
 fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
+    if plan.seed % 2 == 1 {
+        return overtaken_while_waiting(plan);
+    }
     for _ in 0..2 {
         plan.then(Target::Leader, Fault::Overtaken { heard_ms: rng.random_range(50..250), for_ms: 4_000 }, 4_500);
         plan.then(Target::Leader, draw("outvoted", plan.nodes, rng), 4_500);
     }
     plan.trouble_ms += 2_000;
     plan.then(Target::Node(plan.nodes), Fault::Leave { down_ms: 100 }, 11_000);
+}
+
+/// A leader that hears no majority stops waiting for its entries a few heartbeats after its successor is elected. Slow
+/// heartbeats give the successor time to trim these entries first.
+fn overtaken_while_waiting(plan: &mut Plan) {
+    plan.config.heartbeat_ms = 450;
+    for _ in 0..5 {
+        plan.then(Target::Leader, Fault::Overtaken { heard_ms: 60, for_ms: 8_000 }, 8_500);
+    }
 }
 
 /// Retention trims all the time. A follower misses a change of the membership, and gets it only with a snapshot. Later
