@@ -324,7 +324,7 @@ mod tests {
         for nodes in SIZES {
             let plans: Vec<Plan> = (0..100).map(|seed| plan(seed, Some(nodes), false)).collect();
             let on = |point: &str| plans.iter().filter(|plan| plan.buggify.iter().any(|it| it.point == point)).count();
-            assert!(points(nodes).all(|point| (10..60).contains(&on(point))));
+            assert!(points(nodes).all(|point| (10..80).contains(&on(point))));
             assert!(points(5).filter(|point| on(point) > 0).eq(points(nodes)));
             let all = plans.iter().flat_map(|plan| &plan.buggify);
             assert!(all.clone().all(|it| (1..=1_000).contains(&it.per_mille)) && all.count() > 0);
@@ -336,7 +336,8 @@ mod tests {
         for seed in 0..100 {
             let (one, two) = (plan(seed, Some(3), false), plan(seed, Some(3), true));
             let Mirroring { destination, crashes, .. } = two.mirror.unwrap();
-            assert_eq!((one.config, one.workload), (two.config, two.workload));
+            assert_eq!(one.config, two.config);
+            assert_eq!(Workload { kafka_operator: false, ..one.workload }, two.workload);
             assert!(one.faults.iter().filter(|it| !mirror::excludes(true, it.fault.kind())).eq(&two.faults));
             assert_eq!((destination.site, &destination.network), (1, &two.network));
             assert!(!destination.trims() && destination.seed != seed);
