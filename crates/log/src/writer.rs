@@ -215,10 +215,13 @@ impl Writer {
         self.segments.finish_state()?;
         let first_index = self.fold.next_index();
         Segment::create_store(&*self.disk, &self.dir, first_index, &self.config).map_err(io_at(CREATE, &self.dir))?;
+        mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
 
+        // Both branches sync the directory, so the mark is durable before the new segment has an entry.
         let preceding = Arc::new(std::mem::replace(&mut self.timestamps, Timestamps::from_index(first_index)));
         let state = self.state_write(preceding.clone());
         if self.defers_checkpoints() {
+            self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))?;
             self.deferred = Some(state.clone());
         } else {
             state.finish()?;
@@ -226,7 +229,6 @@ impl Writer {
 
         let segment = Segment::open(&*self.disk, &self.dir, first_index, self.config.salt, rows);
         let active = Arc::new(segment.map_err(io_at(CREATE, &self.dir))?);
-        mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
         let offsets = OffsetTable { topics: self.fold.state.topics.clone(), preceding: Some(preceding) };
         self.segments.begin(&active, offsets, state, self.end);
         self.activate_empty(active);

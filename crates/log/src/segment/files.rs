@@ -123,7 +123,7 @@ pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<Timestamps>>)
 }
 
 /// Creates the empty file `.closed`, which says that a later segment exists. So a start notices if all files of the
-/// newest segment are gone. The file needs no sync: if a power loss removes it, the next start creates it again.
+/// newest segment are gone. The caller must sync the directory before it writes an entry to the later segment.
 pub(crate) fn mark_closed(disk: &dyn Disk, dir: &Path, first_index: u64) -> io::Result<()> {
     disk.open(&path(dir, first_index, "closed"), OpenMode::CreateNew).map(drop)
 }

@@ -138,3 +138,19 @@ fn a_deferred_checkpoint_does_not_outlive_the_truncation_of_its_segment() {
     deferred.finish().unwrap();
     assert!(verify(&disk, &dir()).unwrap().is_sound());
 }
+
+#[test]
+fn a_lost_newest_segment_is_noticed_after_a_power_loss_without_its_deferred_checkpoint() {
+    for power_seed in 0..50 {
+        let disk = SimDisk::new(1);
+        let config = Config { deferred_checkpoint_bytes_min: 1000, ..config() };
+        let mut log = wide_log(&disk, &config);
+        append(&mut log, &["record"; 12]);
+        drop(log);
+
+        disk.power_loss(power_seed);
+        disk.lose(stores(&disk).last().unwrap());
+
+        assert!(reopen(&disk, &config).is_err(), "synced entries are silently lost with the seed {power_seed}");
+    }
+}
