@@ -9,7 +9,7 @@ use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use crate::state::batch::Append;
 use crate::state::command::Command;
-use crate::state::extents::{Extents, Location};
+use crate::state::extents::{Extent, Extents, Location};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
@@ -44,6 +44,15 @@ pub struct Need {
     pub offsets: Range<u64>,
     /// About the length of their frames.
     pub bytes: u64,
+    /// Offsets that are in a later segment. They are copied only to form one extent with their neighbours.
+    pub merged: Range<u64>,
+}
+
+impl Need {
+    /// Whether the relocation takes a record out of the oldest segment. Otherwise the same need would arise again.
+    pub fn is_reduced_by(&self, relocation: &Relocation) -> bool {
+        !(self.merged.start <= relocation.from && relocation.to <= self.merged.end)
+    }
 }
 
 /// For each partition, a trim point and about the length of the frames before it. [`PartitionState::kept_bytes`] would
@@ -115,9 +124,11 @@ impl Reader {
                 let is_last = offsets.end == in_place.0.start && !in_place.0.is_empty();
                 is_last && in_place.1.end.saturating_sub(bytes.start) < merged_bytes_max
             };
-            let spans = extents.into_iter().flat_map(Extents::spans);
-            let relocated = spans
-                .filter(|(it, offsets, bytes)| oldest_end.is_none_or(|end| it.index() < end) || merges(offsets, bytes));
+            let spans = || extents.into_iter().flat_map(Extents::spans);
+            let is_in_oldest = |extent: &Extent| oldest_end.is_none_or(|end| extent.index() < end);
+            let merged = spans().find(|(extent, offsets, bytes)| !is_in_oldest(extent) && merges(offsets, bytes));
+            let merged = merged.map_or(0..0, |(_, offsets, _)| offsets);
+            let relocated = spans().filter(|(extent, offsets, _)| is_in_oldest(extent) || *offsets == merged);
             let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place.clone()]);
             for (offsets, bytes) in all.filter(|(offsets, _)| !offsets.is_empty()) {
                 let bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes)).saturating_add(EXTENT_BYTES);
@@ -126,7 +137,8 @@ impl Reader {
                         (last.offsets.end, last.bytes) = (offsets.end, last.bytes.saturating_add(bytes));
                     }
                     _ => {
-                        needs.push(Need { partition: id, offsets: offsets.start.max(first_offset)..offsets.end, bytes })
+                        let offsets = offsets.start.max(first_offset)..offsets.end;
+                        needs.push(Need { partition: id, offsets, bytes, merged: merged.clone() });
                     }
                 }
             }

@@ -280,8 +280,13 @@ fn read(
             }
             let (end, bytes_max) =
                 if need.bytes < limits.ahead { (next_offset, limits.ahead) } else { (need.offsets.end, limits.entry) };
-            let wanted = Need { offsets: need.offsets.start..end, ..need };
+            let wanted = Need { offsets: need.offsets.start..end, ..need.clone() };
             let (relocation, body) = reader.relocation(&topics, wanted, last.as_ref(), bytes_max as usize)?;
+            if !need.is_reduced_by(&relocation) {
+                // The entry is too small for the merge.
+                need.offsets.start = need.merged.end;
+                continue;
+            }
             let mut after = state.clone();
             let outcome = after.try_out(Command::Relocate(relocation.clone()));
             let fits = after.topics.extents() <= limits.extents.max(state.topics.extents());
