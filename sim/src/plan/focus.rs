@@ -15,7 +15,7 @@ use seedlog_runtime::rng::keyed;
 type Focus = fn(&mut Plan, &mut ChaCha12Rng);
 
 const OF_A_NODE: [Focus; 6] = [aging_records, filling_disk, failing_purge, slow_node, old_topic, limit_after_a_trim];
-const OF_A_CLUSTER: [Focus; 9] = [
+const OF_A_CLUSTER: [Focus; 10] = [
     stalled_leader,
     lost_entries,
     former_leaders,
@@ -25,6 +25,7 @@ const OF_A_CLUSTER: [Focus; 9] = [
     stalled_follower,
     aging_records,
     old_topic,
+    overtaken_while_waiting,
 ];
 
 /// The cluster has formed by then.
@@ -42,23 +43,15 @@ impl Plan {
         self.faults.clear();
         self.limits = Default::default();
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
-        let Workload {
-            kafka_producers,
-            kafka_readers,
-            kafka_members,
-            kafka_consumers,
-            short_sessions,
-            kafka_operator,
-            ..
-        } = self.workload;
+        let drawn = &self.workload;
         self.workload = Workload {
             pause_ms_mean: 200,
-            kafka_producers,
-            kafka_readers,
-            kafka_members,
-            kafka_consumers,
-            short_sessions,
-            kafka_operator,
+            kafka_producers: drawn.kafka_producers,
+            kafka_readers: drawn.kafka_readers,
+            kafka_members: drawn.kafka_members,
+            kafka_consumers: drawn.kafka_consumers,
+            short_sessions: drawn.short_sessions,
+            kafka_operator: drawn.kafka_operator,
             ..Workload::default()
         };
         (self.previous_version, self.to_next_version) = (Vec::new(), false);
@@ -147,9 +140,6 @@ fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// Leaders are cut off with entries whose fate they do not know. Then a node leaves, and must learn of its removal.
 fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
-    if plan.seed % 2 == 1 {
-        return overtaken_while_waiting(plan);
-    }
     for _ in 0..2 {
         plan.then(Target::Leader, Fault::Overtaken { heard_ms: rng.random_range(50..250), for_ms: 4_000 }, 4_500);
         plan.then(Target::Leader, draw("outvoted", plan.nodes, rng), 4_500);
@@ -160,7 +150,8 @@ fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 
 /// A leader that hears no majority stops waiting for its entries a few heartbeats after its successor is elected. Slow
 /// heartbeats give the successor time to trim these entries first.
-fn overtaken_while_waiting(plan: &mut Plan) {
+fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
+    plan.small_segments();
     plan.config.heartbeat_ms = 450;
     for _ in 0..5 {
         plan.then(Target::Leader, Fault::Overtaken { heard_ms: 60, for_ms: 8_000 }, 8_500);
