@@ -153,15 +153,6 @@ async fn start_node(
         drop(seedlog_runtime::spawn(publish_level(node.clone(), gossip.clone())));
         drop(seedlog_runtime::spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
     }
-    if begins && config.bootstrap_expect.len() > 1 {
-        node.refuse_forwarded(true);
-        endpoints.serve_while_starting(|services| seedlog_raft::add_peer_service(services, node.clone()));
-        select! {
-            () = wait_for_founders(config, &node, &endpoints) => {}
-            _ = node.stopped() => {}
-        }
-        node.refuse_forwarded(false);
-    }
     let gossip_view: seedlog_server::Gossip = match &gossip {
         Some(gossip) => {
             let (members, count) = (gossip.members(), gossip.counter());
@@ -177,27 +168,6 @@ async fn start_node(
         .with_client_addrs(config.client_addrs.clone());
     endpoints.open(service, |services| seedlog_raft::add_peer_service(services, node.clone()));
     Ok((identity, node, gossip, data_dir))
-}
-
-/// The first founder begins the cluster as its only voter, and would acknowledge records that only its own disk has. So
-/// a cluster that never had a record serves only when a majority of the expected nodes votes. This holds for the
-/// clients of the founder, and for the writes that the other nodes forward.
-async fn wait_for_founders(config: &Config, node: &Node, endpoints: &Endpoints) {
-    let mut changes = node.membership().changes();
-    loop {
-        let status = node.monitor().status();
-        let voters: Vec<_> = status.members.iter().filter(|it| it.voter && !it.is_being_promoted).collect();
-        if status.appended_records > 0 || voters.len() > config.bootstrap_expect.len() / 2 {
-            return;
-        }
-        let missing = config.bootstrap_expect.iter().filter(|name| voters.iter().all(|voter| voter.name != **name));
-        let missing = missing.map(String::as_str).collect::<Vec<_>>().join(", ");
-        endpoints.set_starting_reason(format!(
-            "it has begun the cluster, and waits until {missing} of --bootstrap-expect vote; check that the nodes reach \
-             each other's gRPC port"
-        ));
-        changes.anything_changed().await;
-    }
 }
 
 /// While the node repairs its log, shows the progress to clients, and serves its sound entries to peers.
@@ -277,6 +247,7 @@ fn node_config(config: &Config, identity: Identity, rpc_addr: String) -> NodeCon
     NodeConfig {
         log: config.log.clone(),
         level: config.level,
+        founders: config.bootstrap_expect.clone(),
         heartbeat: config.heartbeat,
         // See [`BATCH_OVERHEAD_BYTES`].
         produce_bytes_max: config.limits.batch_bytes_max + BATCH_OVERHEAD_BYTES as usize,

@@ -35,6 +35,7 @@ mod copies;
 mod disk_use;
 mod error;
 mod found;
+mod founders;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod group_queue;

@@ -26,7 +26,7 @@ use seedlog_log::{Checkpoint, EntryId, SegmentRepairer};
 use seedlog_runtime::{clock, select, watch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
@@ -72,8 +72,8 @@ pub(crate) struct Group {
     /// The newest feature level to which this node, as leader, began to raise the cluster.
     pub level_proposed: AtomicU32,
     pub pristine: bool,
-    /// See [`Node::refuse_forwarded`].
-    pub refuses_forwarded: AtomicBool,
+    /// The wait for the founders is over; see `founders.rs`.
+    pub has_formed: AtomicBool,
     /// Wakes the callers of [`Monitor::out_of_service`].
     pub is_out_of_service: watch::Sender<bool>,
     /// This node has been without a leader for longer than an election takes.
@@ -92,11 +92,6 @@ impl Node {
     /// Returns the first reason to stop, when the node has stopped.
     pub async fn stopped(&self) -> StopReason {
         self.group.process.stop.stopped().await
-    }
-
-    /// While `refuses` is true, the node answers the writes that other nodes forward as if it did not lead.
-    pub fn refuse_forwarded(&self, refuses: bool) {
-        self.group.refuses_forwarded.store(refuses, Ordering::Relaxed);
     }
 
     /// Ends the streams that other nodes have open to this node, after the answers to their requests. A node waits

@@ -195,6 +195,10 @@ impl Node {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
+        // Entries without a purpose add no data. A node that has lost entries needs one of them before it can vote.
+        if draft.admission().purpose.is_some() && self.awaited_founders().is_some() {
+            return Err(ProduceError::NotLeader { leader: None });
+        }
         let (memory, place) = self.admit(draft).await?;
         Ok(self.append(draft, memory, place).await?.traced(call, None))
     }

@@ -68,6 +68,12 @@ pub enum Unready {
     /// The node is new, or has a new disk. Until it votes, the cluster may not survive the restart of a voter.
     #[error("the leader has not made this node a voter yet")]
     NotVotingYet,
+    /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
+    #[error(
+        "the new cluster waits until {} of --bootstrap-expect vote; check that the nodes reach each other's gRPC port",
+        missing.join(", ")
+    )]
+    AwaitingFounders { missing: Vec<String> },
 }
 
 impl Unready {
@@ -166,6 +172,14 @@ impl Monitor {
 
     /// Why clients cannot use this node. `None` if they can.
     pub fn why_not_ready(&self) -> Option<Unready> {
+        self.why_not_replicating().or_else(|| {
+            let missing = self.node.awaited_founders()?;
+            Some(Unready::AwaitingFounders { missing })
+        })
+    }
+
+    /// All reasons except the wait for the founders, during which the leader must promote learners.
+    fn why_not_replicating(&self) -> Option<Unready> {
         // After a stop, openraft's metrics keep their last values.
         if self.node.stop_reason().is_some() {
             return Some(Unready::NoLeader);
@@ -398,7 +412,7 @@ pub async fn run(node: Node) {
         let (mut stuck, mut leaderless_since) = (Stuck::default(), None);
         loop {
             let has_asked = update(&node, &mut stuck).await;
-            let why = node.monitor().why_not_ready();
+            let why = node.monitor().why_not_replicating();
             let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
             node.group.catch_up.note(node.progress().now().last.map(|last| last.index).filter(|_| leads));
             let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));

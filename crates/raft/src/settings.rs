@@ -35,6 +35,9 @@ pub struct NodeConfig {
     pub heartbeat: Duration,
     /// Whether a node with an empty log becomes the only voter of a new cluster.
     pub bootstrap: bool,
+    /// The names of the nodes that create the cluster together. A cluster without records accepts writes only when it
+    /// has more than half as many voters.
+    pub founders: Vec<String>,
     /// The size limit for the encoded records of one produce call.
     pub produce_bytes_max: usize,
     /// The size limit for all open produce calls together. Further calls wait.
@@ -72,6 +75,7 @@ impl NodeConfig {
             limits: StateLimits::of(Budget::current()),
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
+            founders: Vec::new(),
             produce_bytes_max: 4 << 20,
             in_flight_bytes_max: Budget::current().in_flight_bytes(),
             recent_bytes_max: Budget::current().recent_bytes(),

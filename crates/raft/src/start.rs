@@ -170,7 +170,7 @@ impl Node {
                 level_proposed: AtomicU32::new(0),
                 pristine,
                 is_out_of_service: watch::channel(false).0,
-                refuses_forwarded: AtomicBool::new(false),
+                has_formed: AtomicBool::new(false),
                 is_leader_silent: AtomicBool::new(false),
                 catch_up: CatchUp::default(),
                 is_disk_stalled: AtomicBool::new(false),

@@ -73,6 +73,7 @@ fn unready(why: &Unready) -> Finding {
             (Certainty::Certain, "check the disk, and what the kernel logs about it")
         }
         Unready::NotVotingYet => (Certainty::Possible, "if this lasts, check the node's lag and its gossip port"),
+        Unready::AwaitingFounders { .. } => (Certainty::Possible, "if this lasts, check that these nodes are running"),
         Unready::NoLeader | Unready::CatchingUp => {
             (Certainty::Possible, "an election or a start takes some seconds: look again after a minute")
         }

@@ -25,6 +25,7 @@ impl Service {
             Unready::LeaderSilent { .. } | Unready::NoLeader => "NO_LEADER",
             Unready::CatchingUp => "CATCHING_UP",
             Unready::NotVotingYet => "NOT_VOTING_YET",
+            Unready::AwaitingFounders { .. } => "AWAITING_FOUNDERS",
         });
         stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()
     }

@@ -15,7 +15,6 @@ use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
 use seedlog_trace::{Call, Kind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -111,9 +110,5 @@ async fn propose(
         return Err(ProduceError::NotLeader { leader: None });
     };
     let draft = Draft::decode(if command { log::Kind::Command } else { log::Kind::Records }, payload)?;
-    // The empty trim passes, which a node that has lost entries needs before it can vote.
-    if node.group.refuses_forwarded.load(Ordering::Relaxed) && draft.admission().purpose.is_some() {
-        return Err(ProduceError::NotLeader { leader: None });
-    }
     node.propose_here(call, &draft).await
 }
