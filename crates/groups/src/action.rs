@@ -1,4 +1,5 @@
-//! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to answer a request.
+//! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to respond to a
+//! request.
 
 use crate::message::{Request, Response};
 use seedlog_log::{BadGroup, GroupChange, Groups, Growth, StateLimits, Topics};
@@ -51,13 +52,15 @@ pub(crate) struct Context<'a, R> {
 }
 
 impl<R> Context<'_, R> {
-    /// Checks that the group may have `bytes` in the log beside its present offsets.
+    /// Checks that the group may have `bytes` in the log besides its current offsets.
     pub fn check_size(&self, bytes: usize) -> Result<(), BadGroup> {
         self.limits.admit_group(self.log, self.name, bytes, Growth::default()).map(drop)
     }
 
     /// Does nothing if no request waits.
-    pub fn answer(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
-        self.actions.extend(waiting.map(|reply| Action::Answer(reply, response())));
+    pub fn respond(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
+        if let Some(reply) = waiting {
+            self.actions.push(Action::Answer(reply, response()));
+        }
     }
 }

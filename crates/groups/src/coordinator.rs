@@ -2,22 +2,22 @@
 
 use crate::action::{Action, Context, Event, Proposed};
 use crate::group::Group;
-use crate::join::OFFER_LASTS;
+use crate::join::OFFER_TIMEOUT;
 use crate::message::{Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
-use seedlog_kafka::messages::HeartbeatResponse;
+use seedlog_kafka::messages::{HeartbeatResponse, JoinGroupRequest};
 use seedlog_log::{Generation, Groups, State, StateLimits};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Above this memory, a group takes a join only within its share. A node with much memory allows more.
-const BYTES_MAX_LEAST: usize = 16 << 20;
+/// The lowest limit for the memory of all groups. Above the limit, a group accepts a join only within its share.
+const MEMORY_LIMIT_MIN: usize = 16 << 20;
 /// The share of a group is this multiple of its space in the log, plus [`SHARE_BYTES_MIN`]. A new group has none.
 const SHARE: usize = 8;
 const SHARE_BYTES_MIN: usize = 4096;
 
-/// `R` is the caller's way to answer a request.
+/// `R` is the caller's way to respond to a request.
 pub struct Coordinator<R> {
     /// Each group with its memory after its last change.
     groups: BTreeMap<String, (Group<R>, usize)>,
@@ -72,17 +72,18 @@ impl<R> Coordinator<R> {
 
     fn handle_for(&mut self, event: Event<R>, context: &mut Context<'_, R>) {
         let all_bytes = self.bytes;
-        let bytes_max = BYTES_MAX_LEAST.max(2 * self.limits.group_bytes);
+        let bytes_max = MEMORY_LIMIT_MIN.max(2 * self.limits.group_bytes);
         let (mut group, bytes) = self.take(context);
         let leave_bytes = match &event {
-            Event::Request(leave @ Request::Leave(_), _) => Some(leave.bytes()).filter(|_| all_bytes <= bytes_max),
+            Event::Request(leave @ Request::Leave(_), _) if all_bytes <= bytes_max => Some(leave.bytes()),
             _ => None,
         };
+
         match event {
             // These two are frequent, and mostly change nothing.
             Event::Request(Request::Heartbeat(request), reply) => {
                 let error = group.heartbeat(&request, context.now);
-                context.answer(Some(reply), || Response::Heartbeat(HeartbeatResponse { error, ..Default::default() }));
+                context.respond(Some(reply), || Response::Heartbeat(HeartbeatResponse { error, ..Default::default() }));
                 return self.put_with(context.name, group, bytes);
             }
             Event::Tick => {
@@ -91,30 +92,18 @@ impl<R> Coordinator<R> {
                 }
             }
             Event::Request(Request::Join(request, client), reply) => {
-                let sent: usize = request.protocols.iter().map(|it| it.name.len() + it.subscription.len()).sum();
-                let is_stored = group.stored.member(&request.member_id).is_some_and(|it| sent <= 4 * it.bytes());
-                let share = context.log.get(context.name).map_or(0, |it| SHARE * it.reserved_bytes + SHARE_BYTES_MIN);
-                if all_bytes > bytes_max && !is_stored && bytes + sent > share {
+                if all_bytes > bytes_max && exceeds_share(&group, bytes, &request, context) {
                     let reason = format!("the members of all groups take {all_bytes} bytes, the limit is {bytes_max}");
-                    context.answer(Some(reply), || Response::join_error(ErrorCode::COORDINATOR_NOT_AVAILABLE, reason));
+                    context.respond(Some(reply), || Response::join_error(ErrorCode::COORDINATOR_NOT_AVAILABLE, reason));
                 } else {
                     group.join(request, client, reply, context);
                 }
             }
             Event::Request(Request::Sync(request), reply) => group.sync(request, reply, context),
             Event::Request(Request::Leave(request), reply) => group.leave(request, leave_bytes, reply, context),
-            Event::Proposed { result, .. } => {
-                group.is_proposing = false;
-                match result {
-                    Proposed::Applied => (group.stored, group.waits_since) = (stored(context), context.now),
-                    Proposed::Refused(refusal) if code_of(refusal) == ErrorCode::GROUP_MAX_SIZE_REACHED => {
-                        group.shrink(refusal, context);
-                    }
-                    Proposed::Refused(refusal) => start_anew(&mut group, &refusal.to_string(), context),
-                    Proposed::Failed(reason) => start_anew(&mut group, &reason, context),
-                }
-            }
+            Event::Proposed { result, .. } => finish_proposal(&mut group, result, context),
         }
+
         group.advance(context);
         self.put(context.name, group);
     }
@@ -126,7 +115,7 @@ impl<R> Coordinator<R> {
             self.groups.remove(context.name).unwrap_or_else(|| (Group::new(stored.clone(), context.now), 0));
         self.bytes -= bytes;
         if !group.is_proposing && group.stored != stored {
-            start_anew(&mut group, "an earlier change has arrived late", context);
+            reload(&mut group, "an earlier change has arrived late", context);
         }
         (group, bytes)
     }
@@ -146,6 +135,7 @@ impl<R> Coordinator<R> {
                 names.remove(name);
             }
         }
+
         if !group.is_idle() {
             self.bytes += bytes;
             self.groups.insert(name.to_owned(), (group, bytes));
@@ -153,16 +143,41 @@ impl<R> Coordinator<R> {
     }
 }
 
+/// Whether a join takes a group that uses `bytes` of memory beyond its share. A stored member may always rejoin, unless
+/// it has grown a lot.
+fn exceeds_share<R>(group: &Group<R>, bytes: usize, request: &JoinGroupRequest, context: &Context<'_, R>) -> bool {
+    let sent: usize = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.subscription.len()).sum();
+    let is_stored = group.stored.member(&request.member_id).is_some_and(|member| sent <= 4 * member.bytes());
+    let share = context.log.get(context.name).map_or(0, |stored| SHARE * stored.reserved_bytes + SHARE_BYTES_MIN);
+    !is_stored && bytes + sent > share
+}
+
+fn finish_proposal<R>(group: &mut Group<R>, result: Proposed, context: &mut Context<'_, R>) {
+    group.is_proposing = false;
+    match result {
+        Proposed::Applied => {
+            group.stored = stored(context);
+            group.waits_since = context.now;
+        }
+        Proposed::Refused(refusal) if code_of(refusal) == ErrorCode::GROUP_MAX_SIZE_REACHED => {
+            group.shrink(refusal, context);
+        }
+        Proposed::Refused(refusal) => reload(group, &refusal.to_string(), context),
+        Proposed::Failed(reason) => reload(group, &reason, context),
+    }
+}
+
 fn stored<R>(context: &Context<'_, R>) -> Arc<Generation> {
     context.log.get(context.name).map(|group| group.generation().clone()).unwrap_or_default()
 }
 
-/// Treats the group as a new leader does. But a new member may try again with its id, and so gets the same reason again.
-fn start_anew<R>(group: &mut Group<R>, reason: &str, context: &mut Context<'_, R>) {
+/// Treats the group as a new leader does. But a new member may try again with its id, and so gets the same reason
+/// again.
+fn reload<R>(group: &mut Group<R>, reason: &str, context: &mut Context<'_, R>) {
     let mut next = Group::new(stored(context), context.now);
     let new_ids =
         group.sessions.keys().filter(|id| group.stored.member(id).is_none() && next.stored.member(id).is_none());
-    next.offered_ids = new_ids.map(|id| (id.clone(), context.now + OFFER_LASTS)).collect();
+    next.offered_ids = new_ids.map(|id| (id.clone(), context.now + OFFER_TIMEOUT)).collect();
     group.abandon(&format!("the log does not take the change of the group: {reason}"), context);
     *group = next;
 }

@@ -27,7 +27,8 @@ pub(crate) struct Group<R> {
     pub waits_since: Duration,
     pub is_proposing: bool,
     pub forecast: Forecast,
-    /// A member gets its answer when the log knows that it is gone. So neither a new leader nor its next command finds it.
+    /// A member gets its response when the log knows that it is gone. So neither a new leader nor its next command
+    /// finds it.
     leaving: Vec<(R, LeaveGroupResponse)>,
     pub leaving_bytes: usize,
 }
@@ -80,10 +81,12 @@ impl<R> Group<R> {
     /// If the member must join.
     fn renew(&mut self, id: &str, instance_id: Option<&str>, generation: i32, now: Duration) -> Result<(), BadGroup> {
         self.check_member(id, instance_id)?;
-        let (given, current) = (generation.cast_unsigned(), self.stored.number);
+        let given = generation.cast_unsigned();
+        let current = self.stored.number;
         if given != current {
             return Err(BadGroup::Generation { given, current });
         }
+
         let session = self.sessions.get_mut(id).ok_or(BadGroup::UnknownMember)?;
         session.last_seen = now;
         if self.is_rebalancing || session.joining.is_some() { Err(BadGroup::Rebalancing) } else { Ok(()) }
@@ -105,19 +108,22 @@ impl<R> Group<R> {
         let is_assigned = self.stored.is_assigned && self.stored.member(&member_id).is_some();
         match self.renew(&member_id, instance_id.as_deref(), generation, context.now) {
             Err(BadGroup::Rebalancing) if is_assigned => {}
-            Err(refusal) => return context.answer(Some(reply), || Response::sync_error(code_of(refusal))),
+            Err(refusal) => return context.respond(Some(reply), || Response::sync_error(code_of(refusal))),
             Ok(()) => {}
         }
+
         let has_other_protocol = protocol_type.is_some_and(|given| given != self.stored.protocol_type)
             || protocol.is_some_and(|given| given != self.stored.protocol);
         if has_other_protocol {
-            return context.answer(Some(reply), || Response::sync_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+            return context.respond(Some(reply), || Response::sync_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         }
+
         let earlier = self.sessions.get_mut(&member_id).and_then(|session| session.syncing.replace(reply));
-        context.answer(earlier, || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+        context.respond(earlier, || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
         if member_id != self.stored.leader || self.stored.is_assigned || self.is_proposing {
             return;
         }
+
         let mut given: BTreeMap<String, Bytes> =
             assignments.into_iter().map(|it| (it.member_id, it.assignment)).collect();
         let assignments: Vec<Vec<u8>> =
@@ -157,34 +163,43 @@ impl<R> Group<R> {
         self.forecast.bytes(self.sessions.values(), &self.protocol_type, context)
     }
 
-    /// `bytes` is the memory of the answer. Without memory for it, the answer does not wait for the log.
+    /// `bytes` is the memory of the response. Without memory for it, the response does not wait for the log.
     pub fn leave(&mut self, request: LeaveGroupRequest, bytes: Option<usize>, reply: R, context: &mut Context<'_, R>) {
         if request.members.len() > MEMBERS_MAX {
             let refusal = LeaveGroupResponse { error: ErrorCode::INVALID_REQUEST, ..Default::default() };
-            return context.answer(Some(reply), || Response::Leave(refusal));
+            return context.respond(Some(reply), || Response::Leave(refusal));
         }
+
         let mut response = LeaveGroupResponse::default();
         for member in request.members {
             let instance_id = member.instance_id.as_deref();
-            let id = self.instance(instance_id).filter(|_| member.member_id.is_empty());
-            let id = id.unwrap_or(&member.member_id).clone();
+            let id = match self.instance(instance_id) {
+                Some(static_id) if member.member_id.is_empty() => static_id.clone(),
+                _ => member.member_id.clone(),
+            };
             let error = match self.check_member(&id, instance_id) {
-                Err(refusal) if self.offered_ids.remove(&id).is_none() => code_of(refusal),
-                _ => ErrorCode::NONE,
+                Ok(()) => ErrorCode::NONE,
+                Err(refusal) => {
+                    let was_offered = self.offered_ids.remove(&id).is_some();
+                    if was_offered { ErrorCode::NONE } else { code_of(refusal) }
+                }
             };
             if error == ErrorCode::NONE {
                 self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
             }
             response.members.push(LeftMember { member, error });
         }
-        if let Some(bytes) = bytes.filter(|_| response.members.iter().any(|left| left.error == ErrorCode::NONE)) {
+
+        let has_any_left = response.members.iter().any(|left| left.error == ErrorCode::NONE);
+        if has_any_left && let Some(bytes) = bytes {
             self.leaving_bytes += bytes;
-            return self.leaving.push((reply, response));
+            self.leaving.push((reply, response));
+        } else {
+            context.respond(Some(reply), || Response::Leave(response));
         }
-        context.answer(Some(reply), || Response::Leave(response));
     }
 
-    /// The answers that have waited for the log.
+    /// The responses that have waited for the log.
     pub fn take_leaving(&mut self) -> Vec<(R, LeaveGroupResponse)> {
         self.leaving_bytes = 0;
         std::mem::take(&mut self.leaving)
@@ -193,14 +208,15 @@ impl<R> Group<R> {
     /// Ends a session. Its waiting requests get `error`.
     pub fn remove(&mut self, id: &str, error: ErrorCode, reason: &str, context: &mut Context<'_, R>) {
         let Some(session) = self.sessions.remove(id) else { return };
-        context.answer(session.joining, || Response::join_error(error, reason));
-        context.answer(session.syncing, || Response::sync_error(error));
+        context.respond(session.joining, || Response::join_error(error, reason));
+        context.respond(session.syncing, || Response::sync_error(error));
     }
 
     /// As [`Group::remove`], with a line in the node's log.
     pub fn expel(&mut self, id: &str, error: ErrorCode, reason: &str, context: &mut Context<'_, R>) {
         self.remove(id, error, reason, context);
-        let (group, member) = (context.name.to_owned(), id.to_owned());
+        let group = context.name.to_owned();
+        let member = id.to_owned();
         context.actions.push(Action::Removed { group, member, reason: reason.to_owned() });
     }
 
@@ -209,14 +225,14 @@ impl<R> Group<R> {
         context.actions.push(Action::Propose { group: context.name.to_owned(), change });
     }
 
-    /// Answers all waiting requests, so that the members send them again.
+    /// Responds to all waiting requests, so that the members send them again.
     pub fn abandon(&mut self, reason: &str, context: &mut Context<'_, R>) {
         let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         while let Some(id) = self.sessions.keys().next().cloned() {
             self.remove(&id, error, reason, context);
         }
         for (reply, _) in self.take_leaving() {
-            context.answer(Some(reply), || Response::Leave(LeaveGroupResponse { error, ..Default::default() }));
+            context.respond(Some(reply), || Response::Leave(LeaveGroupResponse { error, ..Default::default() }));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! JoinGroup: checks a member, and lets its request wait. `rebalance.rs` answers it.
+//! JoinGroup: checks a member, and lets its request wait. `rebalance.rs` responds to it.
 
 use crate::action::Context;
 use crate::group::Group;
@@ -16,7 +16,7 @@ const PROTOCOLS_MAX: usize = 8;
 /// For a protocol, its type, and an instance id.
 const NAME_BYTES_MAX: usize = 249;
 /// A new member must join with its id within this time.
-pub(crate) const OFFER_LASTS: Duration = Duration::from_secs(10);
+pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// More than an offered id takes in memory.
 const OFFER_BYTES: usize = 256;
 
@@ -25,13 +25,16 @@ impl<R> Group<R> {
         let protocol_type = request.protocol_type.clone();
         let mut session = match self.admit(request, client, context) {
             Ok(session) => session,
-            Err(refusal) => return context.answer(Some(reply), || *refusal),
+            Err(refusal) => return context.respond(Some(reply), || *refusal),
         };
+
         let id = session.member.id.clone();
-        if let Some(old) = self.instance(session.member.instance_id.as_deref()).filter(|old| **old != id).cloned() {
+        let same_instance = self.instance(session.member.instance_id.as_deref());
+        if let Some(old) = same_instance.filter(|old| **old != id).cloned() {
             self.remove(&old, ErrorCode::FENCED_INSTANCE_ID, &BadGroup::FencedInstance.to_string(), context);
         }
         self.remove(&id, ErrorCode::REBALANCE_IN_PROGRESS, "the member has sent another join", context);
+
         self.offered_ids.remove(&id);
         self.protocol_type = protocol_type;
         session.joining = Some(reply);
@@ -55,6 +58,7 @@ impl<R> Group<R> {
         if !is_new && !self.offered_ids.contains_key(&member_id) {
             self.check_member(&member_id, instance_id.as_deref()).map_err(refused)?;
         }
+
         let (protocols, subscriptions) = request.protocols.into_iter().map(|it| (it.name, it.subscription)).unzip();
         let rebalance_timeout_ms = if rebalance_timeout_ms < 0 { session_timeout_ms } else { rebalance_timeout_ms };
         let member = GroupMember {
@@ -69,8 +73,10 @@ impl<R> Group<R> {
         };
         let is_restarted = is_new && member.instance_id.is_some();
         let session = Session { is_restarted, ..Session::new(member, subscriptions, context.now) };
+
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, &request.protocol_type, context).map_err(refused)?;
+
         // The group adds the member at its second join, so a lost first response leaves no member without a client.
         if is_new && client.joins_twice && !is_restarted {
             let member_id = session.member.id;
@@ -78,7 +84,7 @@ impl<R> Group<R> {
                 // The member with this id begins again.
                 self.offered_ids.pop_first();
             }
-            self.offered_ids.insert(member_id.clone(), context.now + OFFER_LASTS);
+            self.offered_ids.insert(member_id.clone(), context.now + OFFER_TIMEOUT);
             let error = ErrorCode::MEMBER_ID_REQUIRED;
             return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }).into());
         }
@@ -99,8 +105,10 @@ impl<R> Group<R> {
         if protocol_type == self.protocol_type && member.protocols.iter().any(|protocol| is_common(&protocol)) {
             return Ok(());
         }
+
         let common: Vec<_> = other.member.protocols.iter().filter(is_common).collect();
-        let (own, theirs) = (&member.protocols, &self.protocol_type);
+        let own = &member.protocols;
+        let theirs = &self.protocol_type;
         let reason = format!(
             "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}; \
              give the member one of these"
@@ -118,6 +126,7 @@ impl<R> Group<R> {
         if self.others(&session.member).count() >= MEMBERS_MAX {
             return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
         }
+
         let forecast = self.forecast.with(session, protocol_type, context.topics);
         let sessions = || self.others(&session.member).chain([session]);
         let is_replacement = self.instance(session.member.instance_id.as_deref()).is_some();
@@ -130,6 +139,7 @@ impl<R> Group<R> {
             let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
             assignments + sessions().map(Session::stored_bytes).sum::<usize>()
         };
+
         context.check_size(bytes)?;
         self.forecast = forecast;
         Ok(())
@@ -137,8 +147,9 @@ impl<R> Group<R> {
 
     /// About the memory of the group.
     pub fn bytes(&self) -> usize {
-        let bytes = |it: &Session<R>| {
-            2 * size_of_val(it) + it.member.bytes() + it.subscriptions.iter().map(|own| own.len() + 64).sum::<usize>()
+        let bytes = |session: &Session<R>| {
+            let subscriptions: usize = session.subscriptions.iter().map(|subscription| subscription.len() + 64).sum();
+            2 * size_of_val(session) + session.member.bytes() + subscriptions
         };
         let waiting = self.offered_ids.len() * OFFER_BYTES + self.leaving_bytes;
         size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + waiting

@@ -93,7 +93,9 @@ impl Request {
         match self {
             Request::Join(request, Client { id, host, new_member_id, joins_twice }) => {
                 let mut out = encoded(JOIN, request);
-                [id, host, new_member_id].into_iter().for_each(|text| text.encode(version_of(JOIN), &mut out));
+                for text in [id, host, new_member_id] {
+                    text.encode(version_of(JOIN), &mut out);
+                }
                 joins_twice.encode(version_of(JOIN), &mut out);
                 out
             }
@@ -122,7 +124,7 @@ impl Request {
 
 impl Response {
     pub fn waits_for_joins(&self) -> bool {
-        matches!(self, Response::Heartbeat(answer) if answer.error == ErrorCode::REBALANCE_IN_PROGRESS)
+        matches!(self, Response::Heartbeat(response) if response.error == ErrorCode::REBALANCE_IN_PROGRESS)
     }
 
     pub fn error(&self) -> ErrorCode {

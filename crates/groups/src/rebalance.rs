@@ -12,83 +12,124 @@ use seedlog_log::{Generation, GroupChange, GroupMember, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The first member of a group waits so long for others that were started with it.
-pub(crate) const FIRST_MEMBER_WAITS: Duration = Duration::from_millis(50);
+/// The first member of a group waits this long for others that were started with it.
+pub(crate) const INITIAL_REBALANCE_DELAY: Duration = Duration::from_millis(50);
 
 impl<R> Group<R> {
-    /// Removes the members whose time is over. Returns whether the group needs [`Group::advance`].
+    /// Removes the members that have timed out. Returns whether the group needs [`Group::advance`].
     pub fn expire(&mut self, context: &mut Context<'_, R>) -> bool {
-        let (now, offered) = (context.now, self.offered_ids.len());
+        let now = context.now;
+        let offered = self.offered_ids.len();
         self.offered_ids.retain(|_, until| now < *until);
         if self.sessions.is_empty() {
             self.forecast.expire(now);
         }
+
         let longest = self.sessions.values().map(|session| session.member.rebalance_timeout_ms).max();
-        let is_late =
-            !self.is_proposing && now >= self.waits_since + Duration::from_millis(longest.unwrap_or(0).into());
-        let reason = |session: &Session<R>| match () {
-            () if session.has_expired(now) => Some("the member sent no heartbeat within its session timeout"),
-            () if !is_late => None,
-            () if self.is_rebalancing => {
-                session.joining.is_none().then_some("the member did not join within the rebalance timeout")
+        let deadline = self.waits_since + Duration::from_millis(longest.unwrap_or(0).into());
+        let is_late = !self.is_proposing && now >= deadline;
+
+        let mut expired = Vec::new();
+        for (id, session) in &self.sessions {
+            if let Some(reason) = self.timeout_reason(session, now, is_late) {
+                expired.push((id.clone(), reason));
             }
-            () => (!self.stored.is_assigned && session.member.id == self.stored.leader)
-                .then_some("the group's leader sent no assignments within the rebalance timeout"),
-        };
-        let expired: Vec<_> = self.sessions.iter().filter_map(|(id, it)| Some((id.clone(), reason(it)?))).collect();
-        expired.iter().for_each(|(id, reason)| self.expel(id, ErrorCode::UNKNOWN_MEMBER_ID, reason, context));
+        }
+        for (id, reason) in &expired {
+            self.expel(id, ErrorCode::UNKNOWN_MEMBER_ID, reason, context);
+        }
+
         !expired.is_empty()
             || self.offered_ids.len() < offered
             || (self.is_rebalancing && (self.stored.members.is_empty() || self.sessions.is_empty()))
     }
 
-    /// Only answers syncs while a change of the group is under way.
-    pub fn advance(&mut self, context: &mut Context<'_, R>) {
-        self.answer_syncs(context);
-        if self.is_proposing {
-            return;
-        }
-        if !self.is_rebalancing && self.needs_rebalance(context.topics) {
-            (self.is_rebalancing, self.waits_since) = (true, context.now);
-            for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
-                session.last_seen = context.now;
-                context.answer(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
-            }
-        }
-        let waits = self.stored.members.is_empty() && context.now < self.waits_since + FIRST_MEMBER_WAITS;
-        if self.is_rebalancing
-            && (!waits || self.sessions.is_empty())
-            && self.sessions.values().all(|session| session.joining.is_some())
-        {
-            self.is_rebalancing = false;
-            if !self.sessions.is_empty() || !self.stored.members.is_empty() {
-                self.sessions.values_mut().for_each(|session| session.is_restarted = false);
-                return self.propose(GroupChange::BeginGeneration(self.next_generation(context)), context);
-            }
-        }
-        let has_session =
-            |it: &GroupMember| self.sessions.contains_key(&it.id) || self.instance(it.instance_id.as_deref()).is_some();
-        let ids: Vec<String> = self.stored.present().filter(|it| !has_session(it)).map(|it| it.id.clone()).collect();
-        if !ids.is_empty() {
-            return self.propose(GroupChange::RemoveMembers { generation: self.stored.number, ids }, context);
-        }
-        for (reply, response) in self.take_leaving() {
-            context.answer(Some(reply), || Response::Leave(response));
-        }
-        if !self.is_rebalancing {
-            self.answer_joins(context);
+    /// Why the member has timed out, if it has. `is_late` says that the rebalance timeout has passed.
+    fn timeout_reason(&self, session: &Session<R>, now: Duration, is_late: bool) -> Option<&'static str> {
+        let owes_join = self.is_rebalancing && session.joining.is_none();
+        let owes_assignments =
+            !self.is_rebalancing && !self.stored.is_assigned && session.member.id == self.stored.leader;
+
+        if session.has_expired(now) {
+            Some("the member sent no heartbeat within its session timeout")
+        } else if is_late && owes_join {
+            Some("the member did not join within the rebalance timeout")
+        } else if is_late && owes_assignments {
+            Some("the group's leader sent no assignments within the rebalance timeout")
+        } else {
+            None
         }
     }
 
-    /// A rebalance starts when a member comes, goes or changes its subscription. A member can also ask for one: it joins
-    /// although it has its assignment, for example because its topic has more partitions. A static member that has
-    /// started again cannot know that it should have asked, so the group looks for partitions without an owner.
+    /// Only responds to syncs while a change of the group is under way.
+    pub fn advance(&mut self, context: &mut Context<'_, R>) {
+        self.respond_to_syncs(context);
+        if self.is_proposing {
+            return;
+        }
+
+        if !self.is_rebalancing && self.needs_rebalance(context.topics) {
+            self.begin_rebalance(context);
+        }
+        if self.is_rebalancing && self.have_all_joined(context.now) {
+            self.is_rebalancing = false;
+            if !self.sessions.is_empty() || !self.stored.members.is_empty() {
+                for session in self.sessions.values_mut() {
+                    session.is_restarted = false;
+                }
+                let next = self.next_generation(context);
+                return self.propose(GroupChange::BeginGeneration(next), context);
+            }
+        }
+
+        let ids = self.departed_members();
+        if !ids.is_empty() {
+            return self.propose(GroupChange::RemoveMembers { generation: self.stored.number, ids }, context);
+        }
+
+        for (reply, response) in self.take_leaving() {
+            context.respond(Some(reply), || Response::Leave(response));
+        }
+        if !self.is_rebalancing {
+            self.respond_to_joins(context);
+        }
+    }
+
+    fn begin_rebalance(&mut self, context: &mut Context<'_, R>) {
+        self.is_rebalancing = true;
+        self.waits_since = context.now;
+        for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
+            session.last_seen = context.now;
+            context.respond(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+        }
+    }
+
+    fn have_all_joined(&self, now: Duration) -> bool {
+        let has_first_members = self.stored.members.is_empty() && !self.sessions.is_empty();
+        if has_first_members && now < self.waits_since + INITIAL_REBALANCE_DELAY {
+            return false;
+        }
+        self.sessions.values().all(|session| session.joining.is_some())
+    }
+
+    /// The ids of the members that the log still lists as present, but that have no session.
+    fn departed_members(&self) -> Vec<String> {
+        let has_session = |member: &GroupMember| {
+            self.sessions.contains_key(&member.id) || self.instance(member.instance_id.as_deref()).is_some()
+        };
+        self.stored.present().filter(|member| !has_session(member)).map(|member| member.id.clone()).collect()
+    }
+
+    /// A rebalance starts when a member comes, goes or changes its subscription. A member can also ask for one: it
+    /// joins although it has its assignment, for example because its topic has more partitions. A static member that
+    /// has started again cannot know that it should have asked, so the group looks for partitions without an owner.
     fn needs_rebalance(&self, topics: &Topics) -> bool {
         let stored = &self.stored;
         let has_restarted = |session: &Session<R>| session.is_restarted && session.joining.is_some();
         if self.sessions.values().any(has_restarted) && has_partition_without_owner(stored, topics) {
             return true;
         }
+
         let continues = |session: &Session<R>| {
             let asks = stored.is_assigned && session.joining.is_some() && !session.is_restarted;
             let is_unchanged = |member: &GroupMember| {
@@ -97,6 +138,7 @@ impl<R> Group<R> {
             };
             !asks && self.predecessor(session).is_some_and(is_unchanged)
         };
+
         let has_other_type = !self.sessions.is_empty() && self.protocol_type != stored.protocol_type;
         has_other_type || self.sessions.len() != stored.members.len() || !self.sessions.values().all(continues)
     }
@@ -113,11 +155,13 @@ impl<R> Group<R> {
     fn next_generation(&self, context: &Context<'_, R>) -> Generation {
         let first = self.sessions.values().next().map_or(&[][..], |first| &first.member.protocols);
         let common: Vec<_> = first.iter().filter(|name| self.sessions.values().all(|it| it.supports(name))).collect();
-        let votes = |name: &&&String| {
-            let prefers = |it: &&Session<R>| it.member.protocols.iter().find(|own| common.contains(own)) == Some(name);
-            self.sessions.values().filter(prefers).count()
+        let votes = |name: &String| {
+            let preferences = self.sessions.values().filter_map(|session| session.preferred(&common));
+            preferences.filter(|preferred| *preferred == name).count()
         };
-        let protocol = common.iter().rev().max_by_key(votes).map_or("", |name| name.as_str());
+        // In a tie, `max_by_key` takes the last one. So the order of the first member decides.
+        let protocol = common.iter().rev().max_by_key(|name| votes(name)).map_or("", |name| name.as_str());
+
         let leader = self.sessions.get_key_value(&self.stored.leader).or(self.sessions.first_key_value());
         Generation {
             number: self.stored.number.wrapping_add(1),
@@ -130,13 +174,17 @@ impl<R> Group<R> {
         }
     }
 
-    /// Answers the waiting syncs if the log has the assignments.
-    fn answer_syncs(&mut self, context: &mut Context<'_, R>) {
-        for session in self.sessions.values_mut().filter(|it| it.syncing.is_some() && self.stored.is_assigned) {
+    /// Responds to the waiting syncs if the log has the assignments.
+    fn respond_to_syncs(&mut self, context: &mut Context<'_, R>) {
+        if !self.stored.is_assigned {
+            return;
+        }
+
+        for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
             let Some(member) = self.stored.member(&session.member.id) else { continue };
             let assignment = Bytes::copy_from_slice(&member.assignment);
             session.last_seen = context.now;
-            context.answer(session.syncing.take(), || {
+            context.respond(session.syncing.take(), || {
                 Response::Sync(SyncGroupResponse {
                     protocol_type: Some(self.stored.protocol_type.clone()),
                     protocol: Some(self.stored.protocol.clone()),
@@ -147,19 +195,24 @@ impl<R> Group<R> {
         }
     }
 
-    /// Answers the waiting joins from the log. A restarted member first needs its new id there.
-    fn answer_joins(&mut self, context: &mut Context<'_, R>) {
+    /// Responds to the waiting joins from the log. A restarted member first needs its new id there.
+    fn respond_to_joins(&mut self, context: &mut Context<'_, R>) {
         let stored = self.stored.clone();
         for session in self.sessions.values_mut() {
             let Some(member) = stored.member(&session.member.id) else { continue };
             if session.joining.is_some() {
                 session.last_seen = context.now;
             }
-            context.answer(session.joining.take(), || Response::Join(joined(&stored, member)));
+            context.respond(session.joining.take(), || Response::Join(joined(&stored, member)));
         }
+
         let restarted = self.sessions.values().find(|session| stored.member(&session.member.id).is_none());
-        if let Some((session, old)) = restarted.and_then(|session| Some((session, self.predecessor(session)?))) {
-            let (generation, old_id, member) = (stored.number, old.id.clone(), session.stored(&stored.protocol));
+        if let Some(session) = restarted
+            && let Some(old) = self.predecessor(session)
+        {
+            let generation = stored.number;
+            let old_id = old.id.clone();
+            let member = session.stored(&stored.protocol);
             self.propose(GroupChange::ReplaceMember { generation, old_id, member }, context);
         }
     }
@@ -179,12 +232,13 @@ fn has_partition_without_owner(generation: &Generation, topics: &Topics) -> bool
             owned.entry(assigned.name).or_default().extend(assigned.partitions);
         }
     }
+
     let partitions = |name| topics.find(name).and_then(|id| topics.get(id)).map_or(0, |topic| topic.partitions.len());
     owned.iter().any(|(name, numbers)| numbers.len() < partitions(name))
 }
 
-/// Only the leader gets the members. A restarted leader gets them, too, because only the leader notices added partitions.
-/// The group ignores its new assignments.
+/// Only the leader gets the members. A restarted leader gets them, too, because only the leader notices added
+/// partitions. The group ignores its new assignments.
 fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
     let leads = generation.leader == member.id;
     let members = generation.members.iter().filter(|_| leads).map(|member| JoinedMember {

@@ -1,4 +1,4 @@
-//! The state of a living member in the coordinator's memory.
+//! The state of a live member in the coordinator's memory.
 
 use bytes::Bytes;
 use seedlog_kafka::consumer::{self, Subscription};
@@ -54,8 +54,14 @@ impl<R> Session<R> {
         self.member.protocols.iter().any(|own| own == protocol)
     }
 
+    /// The protocol that the member prefers among `candidates`.
+    pub fn preferred(&self, candidates: &[&String]) -> Option<&String> {
+        self.member.protocols.iter().find(|own| candidates.contains(own))
+    }
+
     fn subscription(&self, protocol: &str) -> Option<&Bytes> {
-        self.subscriptions.get(self.member.protocols.iter().position(|own| own == protocol)?)
+        let at = self.member.protocols.iter().position(|own| own == protocol)?;
+        self.subscriptions.get(at)
     }
 
     /// The member as the log stores it.
@@ -66,17 +72,19 @@ impl<R> Session<R> {
 
     /// Whether this member wants what `stored` wanted in the generation.
     pub fn has_subscription_of(&self, stored: &GroupMember, generation: &Generation) -> bool {
+        let Some(own) = self.subscription(&generation.protocol) else { return false };
+        if *own == stored.subscription {
+            return true;
+        }
+
         let topics = |bytes: &[u8]| {
             let mut topics = consumer::decode::<Subscription>(bytes)?.topics;
             topics.sort();
             Some(topics)
         };
-        // After a restart, a reader owns no partitions, so the bytes differ.
+        // After a restart, a consumer owns no partitions, so the bytes differ.
         let by_topics = self.is_restarted && generation.protocol_type == consumer::PROTOCOL_TYPE;
-        self.subscription(&generation.protocol).is_some_and(|own| {
-            *own == stored.subscription
-                || (by_topics && topics(own).is_some_and(|own| Some(own) == topics(&stored.subscription)))
-        })
+        by_topics && topics(own).is_some_and(|own| Some(own) == topics(&stored.subscription))
     }
 
     /// The most bytes that the member needs in a generation without assignments.

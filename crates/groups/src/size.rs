@@ -1,7 +1,8 @@
 //! Forecasts the space that a group will need in the log.
 //!
 //! A join is the last moment at which a refusal is harmless. Later, it would stop the assignments or the commits of all
-//! members. So a new member is admitted only if these are expected to fit, and its first generation reserves their space.
+//! members. So a new member is admitted only if these are expected to fit, and its first generation reserves their
+//! space.
 
 use crate::action::Context;
 use crate::session::Session;
@@ -10,7 +11,7 @@ use seedlog_log::{OFFSET_BYTES, TopicId, Topics};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// What a topic beside its name, and a partition, take in an assignment.
+/// What a topic besides its name, and a partition, take in an assignment.
 const TOPIC_BYTES: usize = 6;
 const PARTITION_BYTES: usize = 4;
 /// A group without members remembers its oversized assignments for this time.
@@ -31,7 +32,8 @@ impl Forecast {
         let own = session.subscriptions.first().filter(|_| protocol_type == consumer::PROTOCOL_TYPE);
         let own = own.and_then(|bytes| consumer::decode::<Subscription>(bytes)).unwrap_or_default();
         let earlier = self.topics.iter().copied().filter(|id| topics.get(*id).is_some());
-        Forecast { topics: own.topics.iter().filter_map(|name| topics.find(name)).chain(earlier).collect(), ..*self }
+        let subscribed = own.topics.iter().filter_map(|name| topics.find(name));
+        Forecast { topics: subscribed.chain(earlier).collect(), ..*self }
     }
 
     /// The space for these members, their assignments, and the offsets that they have not committed yet.

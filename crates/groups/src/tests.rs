@@ -1,4 +1,4 @@
-use crate::rebalance::FIRST_MEMBER_WAITS;
+use crate::rebalance::INITIAL_REBALANCE_DELAY;
 use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
@@ -24,7 +24,7 @@ struct Cluster {
     log: State,
     now: Duration,
     proposed: Option<GroupChange>,
-    answers: BTreeMap<&'static str, Response>,
+    responses: BTreeMap<&'static str, Response>,
 }
 
 impl Cluster {
@@ -32,16 +32,20 @@ impl Cluster {
     fn with(ids: &[&'static str], instance: Option<&str>) -> Cluster {
         let log = State::default();
         let coordinator = Coordinator::new(&log.groups, LIMITS);
-        let mut cluster = Cluster { coordinator, log, now: Duration::ZERO, proposed: None, answers: BTreeMap::new() };
+        let mut cluster = Cluster { coordinator, log, now: Duration::ZERO, proposed: None, responses: BTreeMap::new() };
         for (count, id) in (1..).zip(ids) {
             cluster.join(id, true, instance.filter(|_| count == 1), "t");
-            ids[..count - 1].iter().for_each(|id| cluster.join(id, false, instance.filter(|_| *id == ids[0]), "t"));
-            cluster.pass(FIRST_MEMBER_WAITS);
+            for id in &ids[..count - 1] {
+                cluster.join(id, false, instance.filter(|_| *id == ids[0]), "t");
+            }
+            cluster.pass(INITIAL_REBALANCE_DELAY);
             cluster.apply();
-            ids[..count].iter().for_each(|id| cluster.sync(id, count as i32, ids));
+            for id in &ids[..count] {
+                cluster.sync(id, count as i32, ids);
+            }
             cluster.apply();
         }
-        cluster.answers.clear();
+        cluster.responses.clear();
         cluster
     }
 
@@ -50,7 +54,7 @@ impl Cluster {
             match action {
                 Action::Answer(id, response) => {
                     assert_eq!(Response::decode(&response.encode()).as_ref(), Some(&response));
-                    self.answers.insert(id, response);
+                    self.responses.insert(id, response);
                 }
                 Action::Propose { change, .. } => assert_eq!(self.proposed.replace(change), None),
                 Action::Removed { .. } => {}
@@ -59,7 +63,7 @@ impl Cluster {
     }
 
     fn send(&mut self, id: &'static str, request: Request) {
-        self.answers.remove(id);
+        self.responses.remove(id);
         self.handle(Event::Request(Request::decode(&request.encode()).unwrap(), id));
     }
 
@@ -106,7 +110,8 @@ impl Cluster {
 
     fn sync(&mut self, id: &'static str, generation: i32, ids: &[&'static str]) {
         let assignments = ids.iter().map(|id| MemberAssignment { member_id: (*id).into(), assignment: (*id).into() });
-        let (member_id, assignments) = (id.into(), assignments.collect());
+        let member_id = id.into();
+        let assignments = assignments.collect();
         let request = SyncGroupRequest { group: "g".into(), generation, member_id, assignments, ..Default::default() };
         self.send(id, Request::Sync(request));
     }
@@ -119,17 +124,17 @@ impl Cluster {
             id,
             Request::Heartbeat(HeartbeatRequest { group: "g".into(), generation, member_id: id.into(), instance_id }),
         );
-        self.answers[id].error()
+        self.responses[id].error()
     }
 
-    /// The generation of the member's answer, and how many members it names.
+    /// The generation of the member's response, and how many members it names.
     fn joined(&self, id: &str) -> (i32, usize) {
-        let Response::Join(joined) = &self.answers[id] else { panic!("{:?}", self.answers) };
+        let Response::Join(joined) = &self.responses[id] else { panic!("{:?}", self.responses) };
         (joined.generation, joined.members.len())
     }
 
     fn assigned(&self, id: &str) -> &[u8] {
-        let Response::Sync(synced) = &self.answers[id] else { panic!("{:?}", self.answers) };
+        let Response::Sync(synced) = &self.responses[id] else { panic!("{:?}", self.responses) };
         &synced.assignment
     }
 }
@@ -140,11 +145,13 @@ fn a_join_and_a_sync_are_answered_only_when_the_log_has_the_answer() {
     cluster.join("b", true, None, "t");
     assert_eq!(cluster.heartbeat("a", 1), ErrorCode::REBALANCE_IN_PROGRESS);
     cluster.join("a", false, None, "t");
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     cluster.apply();
     assert_eq!([cluster.joined("a"), cluster.joined("b")], [(2, 2), (2, 0)]);
-    ["b", "a"].into_iter().for_each(|id| cluster.sync(id, 2, &["a", "b"]));
-    assert!(cluster.answers.is_empty());
+    for id in ["b", "a"] {
+        cluster.sync(id, 2, &["a", "b"]);
+    }
+    assert!(cluster.responses.is_empty());
     cluster.apply();
     assert_eq!([cluster.assigned("a"), cluster.assigned("b")], [b"a", b"b"]);
     assert_eq!(cluster.heartbeat("a", 1), ErrorCode::ILLEGAL_GENERATION);
@@ -170,7 +177,7 @@ fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session()
     let said = [cluster.heartbeat("a", 2), cluster.heartbeat("b", 2)];
     assert_eq!(said, [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::UNKNOWN_MEMBER_ID]);
     cluster.join("b", false, None, "t");
-    assert_eq!(cluster.answers["b"].error(), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(cluster.responses["b"].error(), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
@@ -219,9 +226,9 @@ fn the_last_member_leaves_when_the_log_has_the_empty_generation() {
     let mut cluster = Cluster::with(&["a"], None);
     let members = vec![LeavingMember { member_id: "a".into(), instance_id: None }];
     cluster.send("a", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     cluster.apply();
-    assert!(cluster.answers["a"].error() == ErrorCode::NONE && cluster.coordinator.is_idle());
+    assert!(cluster.responses["a"].error() == ErrorCode::NONE && cluster.coordinator.is_idle());
 }
 
 #[test]
@@ -232,7 +239,7 @@ fn leaves_wait_for_the_log_only_while_the_coordinator_has_memory() {
         let ids = std::iter::repeat_n("x".repeat(400), others).chain(["b".into(), "a".into()]);
         let members = ids.map(|member_id| LeavingMember { member_id, instance_id: None }).collect();
         cluster.send("leave", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
-        cluster.answers.get("leave").map(Response::error)
+        cluster.responses.get("leave").map(Response::error)
     };
     assert_eq!((0..100).filter(|_| leave(998).is_none()).count(), 32);
     assert_eq!(leave(999), Some(ErrorCode::INVALID_REQUEST));
@@ -243,9 +250,9 @@ fn a_new_leader_does_not_wait_for_a_member_that_has_left() {
     let mut cluster = Cluster::with(&["a", "b"], None);
     let members = vec![LeavingMember { member_id: "b".into(), instance_id: None }];
     cluster.send("b", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     cluster.apply();
-    assert_eq!(cluster.answers["b"].error(), ErrorCode::NONE);
+    assert_eq!(cluster.responses["b"].error(), ErrorCode::NONE);
     cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS);
     assert_eq!(cluster.heartbeat("a", 2), ErrorCode::REBALANCE_IN_PROGRESS);
     cluster.join("a", false, None, "t");
@@ -259,7 +266,7 @@ fn a_generation_that_is_applied_after_its_proposal_was_given_up_counts() {
     cluster.join("b", true, None, "t");
     cluster.join("a", false, None, "t");
     cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("no answer".into()) });
-    assert_eq!(cluster.answers["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(cluster.responses["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     cluster.append();
     cluster.join("b", false, None, "t");
     assert_eq!(cluster.joined("b"), (2, 0));
@@ -270,10 +277,10 @@ fn a_new_member_learns_why_the_log_takes_no_generation_and_may_try_again_with_it
     let mut cluster = Cluster::with(&[], None);
     for is_new in [true, false] {
         cluster.join("a", is_new, None, "t");
-        cluster.pass(FIRST_MEMBER_WAITS);
+        cluster.pass(INITIAL_REBALANCE_DELAY);
         cluster.proposed.take().unwrap();
         cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("the disk is full".into()) });
-        let Response::Join(refused) = &cluster.answers["a"] else { panic!() };
+        let Response::Join(refused) = &cluster.responses["a"] else { panic!() };
         assert!(refused.error.is_retriable() && refused.protocol.ends_with("the disk is full"), "{refused:?}");
     }
 }
@@ -294,7 +301,7 @@ fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
     for (change, code, reason) in cases {
         let mut cluster = Cluster::with(&["a"], None);
         cluster.join_with("b", change);
-        let Response::Join(refused) = &cluster.answers["b"] else { panic!() };
+        let Response::Join(refused) = &cluster.responses["b"] else { panic!() };
         assert!(refused.error == code && refused.protocol.contains(reason), "{refused:?}");
         assert_eq!(cluster.heartbeat("a", 1), ErrorCode::NONE);
     }
@@ -303,7 +310,9 @@ fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
 #[test]
 fn assignments_that_do_not_fit_cost_a_member_its_place_and_its_return_starts_no_rebalance() {
     let mut cluster = Cluster::with(&["a", "b"], None);
-    ["a", "b"].into_iter().for_each(|id| cluster.join(id, false, None, "t"));
+    for id in ["a", "b"] {
+        cluster.join(id, false, None, "t");
+    }
     cluster.apply();
     let large = |id: &str| MemberAssignment { member_id: id.into(), assignment: vec![0; 300_000].into() };
     let sync = |generation, assignments| {
@@ -311,16 +320,16 @@ fn assignments_that_do_not_fit_cost_a_member_its_place_and_its_return_starts_no_
         Request::Sync(SyncGroupRequest { group: "g".into(), generation, member_id, assignments, ..Default::default() })
     };
     cluster.send("a", sync(3, vec![large("a"), large("b")]));
-    assert_eq!(cluster.answers["a"].error(), ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(cluster.responses["a"].error(), ErrorCode::REBALANCE_IN_PROGRESS);
     cluster.apply();
 
     cluster.join("a", false, None, "t");
     cluster.apply();
     cluster.send("a", sync(4, vec![large("a")]));
     cluster.apply();
-    assert_eq!(cluster.answers["a"].error(), ErrorCode::NONE);
+    assert_eq!(cluster.responses["a"].error(), ErrorCode::NONE);
 
     cluster.join("b", true, None, "t");
-    assert_eq!(cluster.answers["b"].error(), ErrorCode::GROUP_MAX_SIZE_REACHED);
+    assert_eq!(cluster.responses["b"].error(), ErrorCode::GROUP_MAX_SIZE_REACHED);
     assert_eq!(cluster.heartbeat("a", 4), ErrorCode::NONE);
 }

@@ -6,7 +6,7 @@ use seedlog_records::Batch;
 
 /// Base offset and length, which come before the bytes that the length counts.
 const PREFIX_BYTES: usize = 12;
-/// With this leader epoch, a client never asks where an epoch ended. A stale answer would make it skip records.
+/// With this leader epoch, a client never asks where an epoch ended. A stale response would make it skip records.
 const NO_LEADER_EPOCH: i32 = -1;
 
 /// Whole batches, each with the offset of its first record. The encoding writes this offset into the batch's header.
@@ -29,15 +29,19 @@ impl Wire for Batches {
 
     /// Leaves out an incomplete last batch, which the protocol allows.
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
-        let (mut rest, mut batches) = (Bytes::decode(from)?, Vec::new());
+        let mut rest = Bytes::decode(from)?;
+        let mut batches = Vec::new();
         while rest.len() >= PREFIX_BYTES {
             let mut prefix = Decoder::of_response(&rest, from.version);
             let first_offset = i64::decode(&mut prefix)?;
-            let length = PREFIX_BYTES + usize::try_from(i32::decode(&mut prefix)?).map_err(|_| BadMessage::Batch)?;
+            let counted = i32::decode(&mut prefix)?;
+            let length = PREFIX_BYTES + usize::try_from(counted).map_err(|_| BadMessage::Batch)?;
             if length > rest.len() {
                 break;
             }
-            batches.push((first_offset, Batch::parse(rest.split_to(length)).map_err(|_| BadMessage::Batch)?));
+
+            let batch = Batch::parse(rest.split_to(length)).map_err(|_| BadMessage::Batch)?;
+            batches.push((first_offset, batch));
         }
         Ok(Batches(batches))
     }

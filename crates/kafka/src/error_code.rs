@@ -78,7 +78,7 @@ impl ErrorCode {
         CODES.iter().find(|(code, ..)| *code == self).map_or("UNKNOWN", |(_, name, _)| name)
     }
 
-    /// Whether Kafka's clients send the request again after this error.
+    /// Whether Kafka clients send the request again after this error.
     pub fn is_retriable(self) -> bool {
         CODES.iter().any(|(code, _, is_retriable)| *code == self && *is_retriable)
     }

@@ -1,4 +1,4 @@
-//! The frames on a connection. A node answers in the order of the requests.
+//! The frames on a connection. A node responds in the order of the requests.
 //!
 //! ```text
 //! request:  | length i32 | API key i16 | version i16 | correlation id i32 | client id | tagged fields | message |

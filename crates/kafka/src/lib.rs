@@ -1,4 +1,4 @@
-//! The requests and responses of Kafka's protocol. This crate has no I/O and no clock.
+//! The requests and responses of the Kafka protocol. This crate has no I/O and no clock.
 //!
 //! [`Api`] lists the APIs and their versions. Each message is a struct that implements [`Wire`]. The decoder takes
 //! memory only for bytes that it has.

@@ -1,4 +1,5 @@
-//! Compares the codec with the crate `kafka-protocol`, which is generated from Kafka's own descriptions of the messages.
+//! Compares the codec with the crate `kafka-protocol`, which is generated from Kafka's own descriptions of the
+//! messages.
 
 use crate::api::with_apis;
 use crate::error_code::CODES;
@@ -24,7 +25,8 @@ fn encoded(message: &impl Wire, version: Version) -> Vec<u8> {
 
 /// A message whose numbers and lengths are `numbers`, and then 0. The decoder tells the size of each field.
 fn sample<M: Wire>(version: Version, numbers: &[u8]) -> M {
-    let (mut bytes, mut numbers) = (Vec::new(), numbers.iter());
+    let mut bytes = Vec::new();
+    let mut numbers = numbers.iter();
     loop {
         match M::decode_tagged(&mut Decoder::of_request(&bytes, version)) {
             Ok(message) => return message,
@@ -47,7 +49,8 @@ where
     // Kafka 4 has dropped some old versions.
     for version in versions.filter(|version| version.number >= Theirs::VERSIONS.min) {
         let ours: Ours = sample(version, numbers);
-        let (mut bytes, mut back) = (Bytes::from(encoded(&ours, version)), Vec::new());
+        let mut bytes = Bytes::from(encoded(&ours, version));
+        let mut back = Vec::new();
         let theirs =
             Theirs::decode(&mut bytes, version.number).unwrap_or_else(|error| panic!("{error}: {version:?} {ours:?}"));
         theirs.encode(&mut back, version.number).unwrap();
@@ -86,7 +89,9 @@ proptest! {
 #[test]
 fn the_kept_inputs_still_pass() {
     let corpus = include_str!("../../fuzz/corpus/kafka.base64");
-    corpus.lines().for_each(|line| fuzzing::message(&BASE64_STANDARD.decode(line).unwrap()));
+    for line in corpus.lines() {
+        fuzzing::message(&BASE64_STANDARD.decode(line).unwrap());
+    }
 }
 
 #[test]

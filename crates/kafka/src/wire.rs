@@ -17,10 +17,10 @@
 use bytes::Bytes;
 
 /// The most array elements and tagged fields in a request. That is enough to change each setting of each topic, as
-/// MirrorMaker does. A node allows so many for each GiB of its memory.
+/// MirrorMaker does. A node allows this many for each GiB of its memory.
 pub const ELEMENTS_MAX: usize = 40_000;
 
-/// Why bytes are no valid message.
+/// Why bytes are not a valid message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadMessage {
     #[error("the message lacks at least {missing} bytes")]
@@ -142,6 +142,7 @@ impl<'a> Decoder<'a> {
         if !self.version.is_flexible {
             return Ok(());
         }
+
         let Varint(count) = Varint::decode(self)?;
         self.count_elements(count)?;
         for _ in 0..count {
@@ -281,7 +282,10 @@ impl Wire for Option<String> {
         if length > STRING_BYTES_MAX {
             return Err(BadMessage::LongText { found: length });
         }
-        Ok(Some(str::from_utf8(from.take(length)?).map_err(|_| BadMessage::Text)?.to_owned()))
+
+        let bytes = from.take(length)?;
+        let text = str::from_utf8(bytes).map_err(|_| BadMessage::Text)?;
+        Ok(Some(text.to_owned()))
     }
 }
 
@@ -301,7 +305,9 @@ impl Wire for Bytes {
 impl<T: Wire> Wire for Vec<T> {
     fn encode(&self, version: Version, out: &mut Vec<u8>) {
         Length(Some(self.len())).encode(version, out);
-        self.iter().for_each(|element| element.encode_tagged(version, out));
+        for element in self {
+            element.encode_tagged(version, out);
+        }
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
@@ -320,7 +326,8 @@ impl<T: Wire> Wire for Option<Vec<T>> {
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
         let Some(count) = from.length::<i32>()? else { return Ok(None) };
         from.count_elements(count)?;
-        (0..count).map(|_| T::decode_tagged(from)).collect::<Result<_, _>>().map(Some)
+        let elements = (0..count).map(|_| T::decode_tagged(from)).collect::<Result<_, _>>()?;
+        Ok(Some(elements))
     }
 }
 

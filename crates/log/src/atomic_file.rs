@@ -26,9 +26,15 @@ pub fn replace_bytes(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<(
     if disk.exists(&temporary)? {
         disk.remove(&temporary)?;
     }
+
     let file = disk.open(&temporary, OpenMode::CreateNew)?;
-    // A part of the file would only take space on a disk that may be full.
-    file.write_all_at(bytes, 0).and_then(|()| file.sync_data()).inspect_err(|_| drop(disk.remove(&temporary)))?;
+    let written = file.write_all_at(bytes, 0).and_then(|()| file.sync_data());
+    if let Err(error) = written {
+        // A partial file would only take space on a disk that may be full.
+        let _ = disk.remove(&temporary);
+        return Err(error);
+    }
+
     disk.rename(&temporary, path)?;
     disk.sync_dir(path.parent().unwrap_or(Path::new("/")))
 }
@@ -55,6 +61,7 @@ fn read_any(disk: &dyn Disk, path: &Path, magic: Option<[u8; 8]>) -> Result<Opti
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file.map_err(io)?,
     };
+
     let length = file.len().map_err(io)?;
     if length > SMALL_BYTES_MAX {
         let mut body_bytes = [0; 4];
@@ -63,6 +70,7 @@ fn read_any(disk: &dyn Disk, path: &Path, magic: Option<[u8; 8]>) -> Result<Opti
             return Err(OpenError::DamagedFile { path: path.to_owned(), what: WRONG_LENGTH });
         }
     }
+
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, 0).map_err(io)?;
     decode(magic, &bytes).map_err(|what| OpenError::DamagedFile { path: path.to_owned(), what })?;

@@ -1,7 +1,7 @@
 //! Narrows a search by the timestamps that producers gave to their records.
 //!
 //! These timestamps have no order. But each extent and each closed segment knows the largest timestamp of a partition's
-//! records in it, so a search reads only those that can have its answer.
+//! records in it, so a search reads only those that can have a match.
 
 use crate::error::ReadError;
 use crate::reader::Reader;
@@ -45,8 +45,8 @@ impl Reader {
                 found.len() >= count_max || next >= partition.next_offset
             };
 
-            for (extent, offsets, _) in location.extents.iter().flat_map(|extents| extents.spans()) {
-                if add(offsets.end, extent.timestamp_ms_max) {
+            for span in location.extents.iter().flat_map(|extents| extents.spans()) {
+                if add(span.offsets.end, span.extent.timestamp_ms_max) {
                     return Ok(found);
                 }
             }

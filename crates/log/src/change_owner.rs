@@ -1,9 +1,8 @@
-//! Gives a log to another node. Each store names its owner, and a start refuses the stores of another node.
+//! Gives a log to another node. Each store names its owner, and recovery refuses the stores of another node.
 
 use crate::error::OpenError;
 use crate::identity::Identity;
 use crate::segment::files::read_store_header;
-use crate::segment::format::StoreHeader;
 use crate::segment::name::{parse_name, path};
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::path::Path;
@@ -15,9 +14,12 @@ use std::path::Path;
 /// [`OpenError::DamagedFile`] if a store has no sound header, and [`OpenError::Io`].
 pub fn change_owner(disk: &dyn Disk, dir: &Path, owner: Identity) -> Result<(), OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
-    for (first_index, _) in names.iter().filter_map(|name| parse_name(name)).filter(|(_, kind)| *kind == "store") {
+    for name in &names {
+        let Some((first_index, "store")) = parse_name(name) else { continue };
         let store = path(dir, first_index, "store");
-        let header = StoreHeader { owner, ..read_store_header(disk, &store, first_index)? };
+        let mut header = read_store_header(disk, &store, first_index)?;
+        header.owner = owner;
+
         // The checksums in the store depend on the salt and the positions, which stay the same.
         let written = disk.open(&store, OpenMode::ReadWrite).and_then(|file| {
             file.write_all_at(&header.encode(), 0)?;

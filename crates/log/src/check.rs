@@ -16,7 +16,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The most segments that a start scans without a special reason, and the most committed ones whose scans it keeps.
+/// The most segments that recovery scans without a special reason, and the most committed ones whose scans it keeps.
 const SCANNED_MAX: usize = 16;
 
 /// The small files and store headers of a log.
@@ -59,7 +59,7 @@ impl SegmentFiles {
     }
 
     /// The error, if only a newer version can read the state file.
-    fn is_too_new(&mut self, disk: &dyn Disk, dir: &Path) -> Option<OpenError> {
+    fn take_too_new_error(&mut self, disk: &dyn Disk, dir: &Path) -> Option<OpenError> {
         self.state(disk, dir);
         let is_too_new = matches!(self.state.get(), Some(Err(OpenError::TooNew { .. })));
         if is_too_new { self.state.take()?.err() } else { None }
@@ -67,8 +67,12 @@ impl SegmentFiles {
 
     /// Why the state file cannot be used, if it was read.
     pub fn take_state_damage(&mut self) -> Option<OpenError> {
-        self.state.get()?.as_ref().err()?;
-        self.state.take()?.err().inspect(|_| self.state = OnceCell::from(Ok(None)))
+        if self.state.get()?.is_ok() {
+            return None;
+        }
+
+        let damaged = std::mem::replace(&mut self.state, OnceCell::from(Ok(None)));
+        damaged.into_inner()?.err()
     }
 
     /// The path of the state file and its damage, if the file was read and cannot be used.
@@ -86,9 +90,11 @@ impl LogFiles {
         let start = Start::read(disk, dir)?;
         let first_index = start.as_ref().map_or(0, Start::first_index);
         let installing = start.as_ref().is_some_and(|start| start.installing);
+
         let mut files: BTreeMap<u64, Vec<String>> = BTreeMap::new();
         let mut leftovers = Vec::new();
-        for name in disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })? {
+        let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
+        for name in names {
             match parse_name(&name) {
                 Some((index, _)) if index < first_index || installing => leftovers.push(dir.join(name)),
                 Some((index, extension)) => files.entry(index).or_default().push(extension.to_owned()),
@@ -96,6 +102,7 @@ impl LogFiles {
                 None => {}
             }
         }
+
         let mut segments = Vec::new();
         for (index, extensions) in files {
             if !extensions.iter().any(|extension| extension == "store") {
@@ -107,23 +114,24 @@ impl LogFiles {
             let is_marked_closed = extensions.iter().any(|extension| extension == "closed");
             segments.push(SegmentFiles { store, has_state, is_marked_closed, state: OnceCell::new() });
         }
-        match (segments.first(), &start) {
-            (Some(first), _) if first.first_index() == first_index => {}
-            (None, None) => {}
-            (None, Some(_)) if installing => {}
-            _ => {
-                let path = path(dir, first_index, "store");
-                return Err(OpenError::DamagedFile { path, what: "the first store of the log is missing" });
-            }
+
+        let lacks_first_store = match segments.first() {
+            Some(first) => first.first_index() != first_index,
+            None => start.is_some() && !installing,
+        };
+        if lacks_first_store {
+            let path = path(dir, first_index, "store");
+            return Err(OpenError::DamagedFile { path, what: "the first store of the log is missing" });
         }
         if let Some(last) = segments.last().filter(|last| last.is_marked_closed) {
             let path = path(dir, last.first_index(), "store");
             return Err(OpenError::DamagedFile { path, what: "the segment after it is missing, with all its files" });
         }
         // The feature level of a log never falls, so the newest state has the highest one.
-        if let Some(error) = segments.last_mut().and_then(|newest| newest.is_too_new(disk, dir)) {
+        if let Some(error) = segments.last_mut().and_then(|newest| newest.take_too_new_error(disk, dir)) {
             return Err(error);
         }
+
         Ok(LogFiles { start, segments, leftovers })
     }
 
@@ -151,21 +159,26 @@ impl LogFiles {
             let after = self.segments.partition_point(|segment| segment.first_index() <= first_damaged);
             first = first.min(after.saturating_sub(1));
         }
+
         let mut kept = 0;
         loop {
             let mut checked = self.check_from(disk, dir, first, kept)?;
-            // After the checks, a start reads the last committed entry and folds the entries after it. Damage there must be
-            // found now, while nothing is changed yet. If the state of the next segment names the committed entry, no scan
-            // is needed.
-            let at = checked.fold_starts_at();
+
+            // After the checks, recovery reads the last committed entry and applies the entries after it. Damage there
+            // must be found now, while nothing is changed yet. If the state of the next segment names the committed
+            // entry, no scan is needed.
+            let at = checked.replay_starts_at();
             let start = &mut checked.segments[at];
-            if start.before.is_none() && Some(start.info.first_index) > checked.committed {
+            let begins_after_committed = Some(start.info.first_index) > checked.committed;
+            if start.before.is_none() && begins_after_committed {
                 start.before = self.segments[at].state(disk, dir).cloned();
             }
-            if start.before.is_some() && (start.scanned.is_some() || Some(start.info.first_index) > checked.committed) {
+            if start.before.is_some() && (start.scanned.is_some() || begins_after_committed) {
                 return Ok(checked);
             }
-            (first, kept) = (first.min(at), at);
+
+            first = first.min(at);
+            kept = at;
         }
     }
 
@@ -192,13 +205,18 @@ impl LogFiles {
         let to_scan = self.to_scan(disk, dir, first_scanned);
         let mut segments: Vec<CheckedSegment> = Vec::new();
         let mut before = self.before_first(disk, dir);
-        let (mut committed, mut tail_bytes) = (None, Bytes::new());
+        let mut committed = None;
+        let mut tail_bytes = Bytes::new();
         for (at, segment) in self.segments.iter().enumerate() {
             let first_index = segment.first_index();
             let store = path(dir, first_index, "store");
-            if let Some(old) = at.checked_sub(2).filter(|old| ![0, kept].contains(old)) {
+            if let Some(old) = at.checked_sub(2)
+                && old != 0
+                && old != kept
+            {
                 segments[old].before = None;
             }
+
             let computed = before.take();
             let is_needed = at == 0 || to_scan[at] || computed.is_some();
             let state = if is_needed { segment.state_once(disk, dir) } else { None };
@@ -211,6 +229,7 @@ impl LogFiles {
             let state_missing = is_needed && state.is_none();
             // Only the first segment of a log that was never purged can lack both. Its state is the empty one.
             let state_before = computed.or(state).or((at == 0).then(Checkpoint::default));
+
             let next = self.segments.get(at + 1).map(|next| next.first_index());
             let StoreStart { header, bytes: length, .. } = segment.store;
             let info = SegmentInfo::new(first_index, header.salt, length);
@@ -232,6 +251,7 @@ impl LogFiles {
             } else {
                 None
             };
+
             segments.push(CheckedSegment {
                 info,
                 state_missing,
@@ -239,44 +259,32 @@ impl LogFiles {
                 entries_if_closed: next.map(|next| (next - first_index) as u32),
                 scanned,
             });
-            if let Some(old) = at.checked_sub(SCANNED_MAX).filter(|old| *old > 0)
+
+            if let Some(old) = at.checked_sub(SCANNED_MAX)
+                && old > 0
                 && Some(segments[old + 1].info.first_index) <= committed
             {
                 // The segment is sound and committed. Its index stays as it is, because each read checks the index.
                 segments[old].scanned = None;
             }
         }
+
         // Only committed entries are purged.
         committed = committed.max(segments[0].info.first_index.checked_sub(1));
         let last = segments.last().expect("a log has a segment");
-        let tail = last.scanned.as_ref().expect("the last segment is always scanned");
-        let store = path(dir, last.info.first_index, "store");
-        let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
-        let lacks_committed = committed >= Some(tail.after.next_index());
-        if lacks_committed || synced_to::read(disk, dir) > tail.after.next_index() {
-            let what = if lacks_committed {
-                "committed entries are missing"
-            } else {
-                "the log is shorter than `synced_to` says"
-            };
-            return Err(OpenError::Damaged(Damage {
-                file: store,
-                position: tail.end,
-                what: tail.bad.as_ref().map_or(what, |bad| bad.what),
-                first_index: tail.after.next_index(),
-                next_index: None,
-            }));
-        }
+        let torn = check_tail(disk, dir, last, committed)?;
+
         Ok(CheckedLog { segments, tail_bytes, committed, torn })
     }
 
     /// Number of the oldest segment that the scan includes because of its size or because it is one of the last two.
     fn first_to_scan(&self, bytes_max: u64) -> usize {
+        // The scan of a segment decodes a whole state, however small the segment is.
+        let cost_min = (bytes_max / SCANNED_MAX as u64).min(1 << 30);
         let mut bytes = 0;
         let mut first = self.segments.len();
         for (at, segment) in self.segments.iter().enumerate().rev() {
-            // The scan of a segment decodes a whole state, however small the segment is.
-            bytes += segment.store.bytes.max((bytes_max / SCANNED_MAX as u64).min(1 << 30));
+            bytes += segment.store.bytes.max(cost_min);
             // Always scan the last two segments, because the last one may be empty.
             if at + 2 < self.segments.len() && bytes > bytes_max {
                 break;
@@ -287,6 +295,35 @@ impl LogFiles {
     }
 }
 
+/// Checks that the `last` segment reaches all committed and synced entries. Returns its torn tail, if it has one.
+fn check_tail(
+    disk: &dyn Disk,
+    dir: &Path,
+    last: &CheckedSegment,
+    committed: Option<u64>,
+) -> Result<Option<Torn>, OpenError> {
+    let tail = last.scanned.as_ref().expect("the last segment is always scanned");
+    let store = path(dir, last.info.first_index, "store");
+    let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
+
+    let next_index = tail.after.next_index();
+    let what = if committed >= Some(next_index) {
+        "committed entries are missing"
+    } else if synced_to::read(disk, dir) > next_index {
+        "the log is shorter than `synced_to` says"
+    } else {
+        return Ok(torn);
+    };
+
+    Err(OpenError::Damaged(Damage {
+        file: store,
+        position: tail.end,
+        what: torn.map_or(what, |torn| torn.what),
+        first_index: next_index,
+        next_index: None,
+    }))
+}
+
 /// A segment that passed the checks.
 pub(crate) struct CheckedSegment {
     pub info: SegmentInfo,
@@ -295,7 +332,7 @@ pub(crate) struct CheckedSegment {
     /// The checkpoint before the first entry. `None` if the checks did not need it, or did not keep it.
     pub before: Option<Checkpoint>,
     pub entries_if_closed: Option<u32>,
-    /// `None` if the store was not read, or if the start does not need the result. Only the scan of the last
+    /// `None` if the store was not read, or if recovery does not need the result. Only the scan of the last
     /// segment has its `after`.
     pub scanned: Option<Scan>,
 }
@@ -309,15 +346,21 @@ pub(crate) struct CheckedLog {
 }
 
 impl CheckedLog {
+    /// The scan of the last segment.
+    pub fn tail(&self) -> &Scan {
+        let last = self.segments.last().expect("a log has a segment");
+        last.scanned.as_ref().expect("the last segment is always scanned")
+    }
+
     /// Number of the newest segment before which all entries are known to be committed.
-    pub fn fold_starts_at(&self) -> usize {
+    pub fn replay_starts_at(&self) -> usize {
         let next = self.committed.map_or(0, |index| index + 1);
         let starts = self.segments.iter().rposition(|segment| segment.info.first_index <= next);
         starts.expect("the first segment starts behind a committed entry")
     }
 }
 
-/// The last batch, if a crash or a power loss interrupted its write. A start cuts it off.
+/// The last batch, if a crash or a power loss interrupted its write. Recovery cuts it off.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 #[display("torn tail cut at byte {position} of {}: {what}", file.display())]
 pub struct Torn {
@@ -335,7 +378,8 @@ mod tests {
 
     #[test]
     fn a_check_of_the_whole_log_keeps_the_checkpoints_of_few_segments() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(RealDisk::new()));
+        let dir = tempfile::tempdir().unwrap();
+        let disk = Arc::new(RealDisk::new());
         let config = Config { index_rows_max: 1, ..Config::default() };
         let mut writer = open(disk.clone(), dir.path(), config).unwrap().writer;
         for index in 0..40 {
@@ -353,11 +397,13 @@ mod tests {
         let read = files.segments.iter().filter(|it| it.state.get().is_some()).count();
         assert_eq!((kept, read), (3, 2));
 
-        // The start computes all states again, although the check does not keep them.
+        // Recovery computes all states again, although the check does not keep them.
         drop(writer);
         let states = || (1..40).map(|index| read_state(&*disk, dir.path(), index).unwrap()).collect::<Vec<_>>();
         let before = states();
-        (1..40).for_each(|index| disk.remove(&path(dir.path(), index, "state")).unwrap());
+        for index in 1..40 {
+            disk.remove(&path(dir.path(), index, "state")).unwrap();
+        }
         open(disk.clone(), dir.path(), Config::default()).unwrap();
         assert_eq!(states(), before);
     }

@@ -22,7 +22,8 @@ impl Chunk {
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
     pub fn header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
-        let (mut chunk, position) = (Chunk::default(), segment.index.get(row).position);
+        let mut chunk = Chunk::default();
+        let position = segment.index.get(row).position;
         chunk.read(segment, position, FRAME_HEADER_BYTES)?;
         let header = FrameHeader::decode(&chunk.bytes, segment.salt, position);
         Ok(header.filter(|header| header.id.index == segment.first_index + u64::from(row)))
@@ -31,10 +32,11 @@ impl Chunk {
     /// Up to `length` bytes of a store. No checksum is compared.
     pub fn unchecked(segment: &Segment, position: u64, length: usize) -> Result<Bytes, ReadError> {
         let mut chunk = Chunk::default();
-        chunk.read(segment, position, length).map(|()| chunk.bytes)
+        chunk.read(segment, position, length)?;
+        Ok(chunk.bytes)
     }
 
-    /// The frame of the entry `index`. The caller may go on up to the entry `end`, and wants about `hint` bytes.
+    /// The frame of the entry `index`. The caller may continue up to the entry `end`, and wants about `hint` bytes.
     pub fn frame(
         &mut self,
         segments: &Segments,
@@ -48,6 +50,7 @@ impl Chunk {
             Ok(frame) => return Ok(frame),
             Err(fault) => fault,
         };
+
         // Either the index row or the store is wrong. Rebuild the rows from the store and try again.
         segments.correct_rows(segment)?;
         self.bytes = Bytes::new();
@@ -63,6 +66,27 @@ impl Chunk {
         }
     }
 
+    /// How many bytes to read for the frame in `row`, which is at `position`, and for those up to the entry `end`.
+    fn read_length(segment: &Segment, row: u32, position: u64, end: u64, hint: usize) -> usize {
+        // A batch keeps its whole chunk in memory, so the chunk ends where the wanted entries end.
+        let end_row = (end - segment.first_index) as u32;
+        let end_position = if end_row < segment.written() {
+            segment.index.get(end_row).position
+        } else {
+            segment.index.get(end_row - 1).position + Self::BYTES_MIN as u64
+        };
+        let ahead = end_position.saturating_sub(position) as usize;
+        let mut length = ahead.min(hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
+
+        // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
+        if row + 1 < segment.written() {
+            let frame_bytes = segment.index.get(row + 1).position.saturating_sub(position);
+            length = length.max(frame_bytes.min(Self::BYTES_MAX as u64) as usize);
+        }
+        length
+    }
+
+    /// The inner error says what is wrong with the bytes that the index row points to.
     fn try_frame(
         &mut self,
         segment: &Segment,
@@ -72,19 +96,8 @@ impl Chunk {
         hint: usize,
     ) -> Result<Result<Frame, &'static str>, ReadError> {
         let position = segment.index.get(row).position;
-        let last_row = (end - segment.first_index) as u32 - 1;
-        // A batch keeps its whole chunk in memory, so the chunk ends where the wanted entries end.
-        let end_position = match last_row + 1 < segment.written() {
-            true => segment.index.get(last_row + 1).position,
-            false => segment.index.get(last_row).position + Self::BYTES_MIN as u64,
-        };
-        let ahead = end_position.saturating_sub(position) as usize;
-        let mut wanted = ahead.min(hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
-        // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
-        if row + 1 < segment.written() {
-            wanted = wanted
-                .max(segment.index.get(row + 1).position.saturating_sub(position).min(Self::BYTES_MAX as u64) as usize);
-        }
+        let mut wanted = Self::read_length(segment, row, position, end, hint);
+
         loop {
             let held = position.checked_sub(self.position).filter(|at| *at < self.bytes.len() as u64);
             let decoded = match held {
@@ -114,18 +127,19 @@ impl Chunk {
         let mut bytes = BytesMut::zeroed(length);
         let mut filled = 0;
         while filled < length {
-            let read = segment.file.read_at(&mut bytes[filled..], position.saturating_add(filled as u64));
-            match read.map_err(|error| ReadError::Io {
-                path: segment.store_path.clone(),
-                position: position + filled as u64,
-                error: Arc::new(error),
-            })? {
-                0 => break,
-                read => filled += read,
+            let position = position.saturating_add(filled as u64);
+            match segment.file.read_at(&mut bytes[filled..], position) {
+                Ok(0) => break,
+                Ok(read) => filled += read,
+                Err(error) => {
+                    return Err(ReadError::Io { path: segment.store_path.clone(), position, error: Arc::new(error) });
+                }
             }
         }
+
         bytes.truncate(filled);
-        (self.position, self.bytes) = (position, bytes.freeze());
+        self.position = position;
+        self.bytes = bytes.freeze();
         Ok(())
     }
 }

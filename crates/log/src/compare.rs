@@ -18,8 +18,8 @@ pub struct Comparison {
     pub committed: Option<u64>,
     /// The first entry that differs, or that one log lacks.
     pub differs: Option<Difference>,
-    /// The last entry of each log. After the loss of all other nodes, the log with the higher one is the one to keep: it has
-    /// all committed entries that the other log has.
+    /// The last entry of each log. After the loss of all other nodes, the log with the higher one is the one to keep:
+    /// it has all committed entries that the other log has.
     pub last: [Option<EntryId>; 2],
 }
 
@@ -44,14 +44,17 @@ impl Comparison {
 /// As [`crate::diagnose`].
 pub fn compare(disk: &Arc<dyn Disk>, one: &Path, other: &Path) -> Result<Comparison, OpenError> {
     let open = |dir: &Path| EntrySource::new(disk.clone(), dir, &Config::default());
-    let (one, other) = (open(one)?, open(other)?);
-    let (mut one_entries, mut other_entries) = (Cursor::new(&one), Cursor::new(&other));
+    let one = open(one)?;
+    let other = open(other)?;
+    let mut one_entries = Cursor::new(&one);
+    let mut other_entries = Cursor::new(&other);
     let start = one.first_checkpoint().next_index().max(other.first_checkpoint().next_index());
     let end = one.report().end.min(other.report().end).max(start);
     let committed = one.committed().min(other.committed());
     let mut differs = None;
     for index in start..end {
-        let (one, other) = (one_entries.at(index)?, other_entries.at(index)?);
+        let one = one_entries.at(index)?;
+        let other = other_entries.at(index)?;
         let same = one.is_some() && one == other;
         if !same {
             differs = Some(Difference { one: one.map(|entry| entry.id), other: other.map(|entry| entry.id), index });

@@ -20,11 +20,11 @@ pub struct Config {
     /// Number of zeros that the writer writes ahead of small batches, so that a sync need not also save a new file
     /// length. 0 turns this off.
     pub prewrite_bytes: u64,
-    /// A start scans the newest segments up to this size. It always scans the last two segments, and everything from
+    /// Recovery scans the newest segments up to this size. It always scans the last two segments, and everything from
     /// the last entry that is known to be committed. Older segments are checked when they are read. A scan takes more
     /// than a second of processor time per GiB, even if the files are in the page cache (docs/benchmarks.md).
     pub start_check_bytes_max: u64,
-    /// The node's memory. A start and a repair hold up to two whole stores, so a start refuses a store that takes more
+    /// The node's memory. Recovery and repair hold up to two whole stores, so recovery refuses a store that takes more
     /// than two fifths of it.
     pub memory_bytes: u64,
     /// The maximum number of closed segments that stay open. Each one takes a file descriptor and a memory map. The
@@ -36,7 +36,7 @@ pub struct Config {
     /// Part of the checksums of new segments. Producers must not be able to guess it, so that no record can look like a
     /// batch. Each start can use another value.
     pub salt: u64,
-    /// The node that owns the log. Each store names its owner, and a start refuses stores of another node. The default
+    /// The node that owns the log. Each store names its owner, and recovery refuses stores of another node. The default
     /// accepts the stores of every node.
     pub owner: Identity,
 }

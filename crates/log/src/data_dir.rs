@@ -70,6 +70,7 @@ impl DataDir {
             read(&**disk, root)?;
             return Err(OpenError::Taken { path: root.to_owned() });
         }
+
         let notes = Notes { unfinished: true, ..Notes::default() };
         write(&**disk, root, identity, notes)?;
         let data_dir = DataDir { disk: disk.clone(), root: root.to_owned(), identity, notes, _locks: locks };
@@ -78,8 +79,8 @@ impl DataDir {
         Ok(data_dir)
     }
 
-    /// Records, durably, that the directory is complete: it has a log, and the node is a member of its cluster. From now
-    /// on, the node can start.
+    /// Records, durably, that the directory is complete: it has a log, and the node is a member of its cluster. From
+    /// now on, the node can start.
     ///
     /// # Errors
     /// [`OpenError::Io`].
@@ -112,7 +113,7 @@ impl DataDir {
         self.notes.joined
     }
 
-    /// Whether the node was a member of its cluster. If so, and the node is no member now, the cluster has removed it.
+    /// Whether the node was a member of its cluster. If so, and it is not a member now, the cluster has removed it.
     pub fn was_member(&self) -> bool {
         self.notes.member
     }
@@ -133,7 +134,7 @@ impl DataDir {
         self.note(self.identity, Notes { member: true, ..self.notes })
     }
 
-    /// Sets the cluster of this node, durably and for good. `joined` is false if the node founds the cluster.
+    /// Sets the cluster of this node, durably and permanently. `joined` is false if the node founds the cluster.
     ///
     /// # Errors
     /// [`OpenError::Io`].
@@ -146,9 +147,10 @@ impl DataDir {
     }
 
     fn note(&mut self, identity: Identity, notes: Notes) -> Result<(), OpenError> {
-        if (identity, notes) != (self.identity, self.notes) {
+        if identity != self.identity || notes != self.notes {
             write(&*self.disk, &self.root, identity, notes)?;
-            (self.identity, self.notes) = (identity, notes);
+            self.identity = identity;
+            self.notes = notes;
         }
         Ok(())
     }
@@ -234,6 +236,7 @@ pub(crate) fn read(disk: &dyn Disk, root: &Path) -> Result<Option<IdentityFile>,
     if format != FORMAT {
         return Err(OpenError::UnsupportedFormat { path: root.to_owned(), found: format, supported: FORMAT });
     }
+
     let (identity, rest) = rest.split_first_chunk::<24>().ok_or_else(damaged)?;
     let identity = Identity::decode(identity).ok_or_else(damaged)?;
     let notes = match rest {
@@ -253,7 +256,9 @@ fn create_and_lock(disk: &dyn Disk, root: &Path) -> Result<[Box<dyn Lock>; 2], O
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::Locked { path: root.to_owned() }),
         lock => lock.map_err(io("lock the data directory")),
     };
-    Ok([held(disk.lock(&root.join("lock")))?, held(disk.lock_dir(root))?])
+    let file_lock = held(disk.lock(&root.join("lock")))?;
+    let dir_lock = held(disk.lock_dir(root))?;
+    Ok([file_lock, dir_lock])
 }
 
 fn create_identity(disk: &Arc<dyn Disk>, root: &Path, identity: Identity) -> Result<Identity, OpenError> {

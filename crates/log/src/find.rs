@@ -2,7 +2,7 @@
 //!
 //! The offset tables name the segment, and the index rows name the entry. A row is only a hint: the frame must have the
 //! partition and the offset. If it does not, the reader rebuilds the rows. A hint never says that a record is missing.
-//! For a relocated record, the fold names the entry: see `relocated.rs`.
+//! For a relocated record, the state machine names the entry: see `relocated.rs`.
 
 use crate::chunk::{Chunk, has_record, lacks_record};
 use crate::error::ReadError;
@@ -18,9 +18,10 @@ use seedlog_records::Batch;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A read of a quiet partition opens a segment for each few records. Each segment counts as so many bytes of its limit.
+/// A read of a quiet partition opens a segment for each few records. Each segment counts as this many bytes of its
+/// limit.
 const SEGMENT_COST_BYTES: usize = 16 << 10;
-/// A read may always visit so many segments.
+/// A read may always visit this many segments.
 const SEGMENTS_MIN: usize = 16;
 
 /// A batch as its producer wrote it, with its place in the log.
@@ -36,6 +37,18 @@ pub struct StoredBatch {
 }
 
 impl StoredBatch {
+    fn from_frame(frame: Frame) -> StoredBatch {
+        let FrameHeader { placement, id, time_ms, .. } = frame.header;
+        let Append { batch, .. } = Append::decode(&frame.payload).expect("the frame was checked when it was read");
+        StoredBatch {
+            first_offset: placement.first_offset,
+            term: id.term,
+            index: id.index,
+            append_time_ms: time_ms,
+            batch,
+        }
+    }
+
     /// The offset after the last record.
     pub fn next_offset(&self) -> u64 {
         self.first_offset + u64::from(self.batch.count())
@@ -52,8 +65,8 @@ impl Reader {
     /// the range is empty, and about `bytes_max` bytes at most. They keep at most a few times their size in memory.
     ///
     /// # Errors
-    /// [`ReadError::Trimmed`] or [`ReadError::Purged`] if the segment of a record is gone. Other errors name the file and
-    /// the position.
+    /// [`ReadError::Trimmed`] or [`ReadError::Purged`] if the segment of a record is gone. Other errors name the file
+    /// and the position.
     pub fn batches(
         &self,
         location: impl Into<Location>,
@@ -61,84 +74,96 @@ impl Reader {
         end_offset: u64,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let stored = |Frame { header: FrameHeader { placement, id, time_ms, .. }, payload }| {
-            let Append { batch, .. } = Append::decode(&payload).expect("the frame was checked when it was read");
-            StoredBatch {
-                first_offset: placement.first_offset,
-                term: id.term,
-                index: id.index,
-                append_time_ms: time_ms,
-                batch,
-            }
-        };
         let location = location.into();
         let segments_max = (bytes_max / SEGMENT_COST_BYTES).max(SEGMENTS_MIN);
         let mut frames = self.record_frames(&location, from_offset..end_offset, bytes_max, segments_max)?;
-        // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame can
-        // be a whole extent, whatever `bytes_max` is.
+
+        // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame
+        // can be a whole extent, whatever `bytes_max` is.
         let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
-        if location.relocated(from_offset).is_some() || bytes < bytes_max.clamp(Chunk::BYTES_MIN, Chunk::BYTES_MAX) / 2
-        {
-            frames.iter_mut().for_each(|frame| frame.payload = Bytes::copy_from_slice(&frame.payload));
+        let chunk_bytes = bytes_max.clamp(Chunk::BYTES_MIN, Chunk::BYTES_MAX);
+        if location.relocated(from_offset).is_some() || bytes < chunk_bytes / 2 {
+            for frame in &mut frames {
+                frame.payload = Bytes::copy_from_slice(&frame.payload);
+            }
         }
-        Ok(frames.into_iter().map(stored).collect())
+
+        Ok(frames.into_iter().map(StoredBatch::from_frame).collect())
     }
 
     /// The frames of [`Reader::batches`], from at most `segments_max` segments or extents.
     pub(crate) fn record_frames(
         &self,
         location: &Location,
-        Range { start: mut offset, end: end_offset }: Range<u64>,
+        offsets: Range<u64>,
         bytes_max: usize,
-        mut segments_max: usize,
+        segments_max: usize,
     ) -> Result<Vec<Frame>, ReadError> {
-        let (mut out, mut bytes, partition) = (Vec::new(), 0, location.partition);
+        let partition = location.partition;
+        let mut out = Vec::new();
+        let mut bytes = 0;
+        let mut offset = offsets.start;
         let mut segment_end = None;
-        while offset < end_offset && segments_max > 0 {
-            segments_max -= 1;
-            let (mut frames, first) = match location.relocated(offset) {
+
+        for _ in 0..segments_max {
+            let remaining = offset..offsets.end;
+            if remaining.is_empty() {
+                break;
+            }
+            let mut source = match location.relocated(offset) {
                 Some(extents) => {
-                    let frames = self.relocated(partition, extents, offset..end_offset, bytes_max - bytes)?;
-                    let mut frames = frames.into_iter();
-                    let first = frames.next();
-                    (Source::Relocated(frames), first)
+                    let frames = self.relocated(partition, extents, remaining, bytes_max - bytes)?;
+                    Source::Relocated(frames.into_iter())
                 }
-                None => {
-                    let read = |segment: &Arc<Segment>, row| {
-                        let (segment, chunk) = (segment.clone(), Chunk::default());
-                        let mut frames = Frames { segment, chunk, partition, end_offset, bytes_max, run: row..row };
-                        Ok(frames.next(self, offset)?.map(|first| (Source::InPlace(frames), Some(first))))
-                    };
-                    self.find(partition, offset, segment_end, read)?
-                }
+                None => self.seek(partition, remaining, segment_end, bytes_max)?,
             };
-            let mut next = first;
-            while let Some(frame) = next {
+
+            while let Some(frame) = source.next(self, offset)? {
                 let length = frame.payload.len();
                 bytes += length;
                 if !out.is_empty() && bytes > bytes_max {
                     return Ok(out);
                 }
+
                 offset = frame.header.placement.next_offset();
                 out.push(frame);
                 // The next batch is probably as large as this one, and would be read for nothing.
-                if bytes + length > bytes_max || offset >= end_offset {
+                if bytes + length > bytes_max || offset >= offsets.end {
                     return Ok(out);
                 }
-                next = match &mut frames {
-                    Source::Relocated(frames) => frames.next(),
-                    Source::InPlace(frames) => frames.next(self, offset)?,
-                };
             }
-            if let Source::InPlace(frames) = frames {
-                segment_end = Some(frames.segment.next_index());
+
+            if let Source::InPlace { rest, .. } = source {
+                segment_end = Some(rest.segment.next_index());
             }
         }
         Ok(out)
     }
 
-    /// The first of the partition's `offsets` whose record was appended at or after `time_ms` (milliseconds since 1970),
-    /// or the end of `offsets`. Append times never decrease.
+    /// Finds the segment in which the first of `offsets` was appended, and reads the frame with this record.
+    fn seek(
+        &self,
+        partition: PartitionId,
+        offsets: Range<u64>,
+        near_index: Option<u64>,
+        bytes_max: usize,
+    ) -> Result<Source, ReadError> {
+        self.find(partition, offsets.start, near_index, |segment, row| {
+            let mut frames = Frames {
+                segment: segment.clone(),
+                chunk: Chunk::default(),
+                partition,
+                end_offset: offsets.end,
+                bytes_max,
+                run: row..row,
+            };
+            let Some(first) = frames.next(self, offsets.start)? else { return Ok(None) };
+            Ok(Some(Source::InPlace { first: Some(first), rest: frames }))
+        })
+    }
+
+    /// The first of the partition's `offsets` whose record was appended at or after `time_ms` (milliseconds since
+    /// 1970), or the end of `offsets`. Append times never decrease.
     ///
     /// # Errors
     /// As [`Reader::batches`].
@@ -158,13 +183,16 @@ impl Reader {
         offsets: Range<u64>,
         is_before: impl Fn(&FrameHeader) -> bool,
     ) -> Result<u64, ReadError> {
-        // The first offset is the most common answer.
-        let (mut low, mut high, mut offset) = (offsets.start, offsets.end, offsets.start);
+        let mut low = offsets.start;
+        let mut high = offsets.end;
+        // The first offset is the most common result.
+        let mut offset = offsets.start;
         while low < high {
             let header = self.header_of(location, offset)?;
-            match is_before(&header) {
-                true => low = header.placement.next_offset(),
-                false => high = header.placement.first_offset,
+            if is_before(&header) {
+                low = header.placement.next_offset();
+            } else {
+                high = header.placement.first_offset;
             }
             offset = low.midpoint(high);
         }
@@ -173,21 +201,20 @@ impl Reader {
 
     /// The header of the frame with a record, wherever it is now.
     pub(crate) fn header_of(&self, location: &Location, offset: u64) -> Result<FrameHeader, ReadError> {
-        Ok(match location.relocated(offset) {
-            Some(extents) => self.relocated(location.partition, extents, offset..offset + 1, 0)?[0].header,
-            None => self.in_place(location.partition, offset)?.0,
-        })
+        match location.relocated(offset) {
+            Some(extents) => {
+                let frames = self.relocated(location.partition, extents, offset..offset + 1, 0)?;
+                Ok(frames[0].header)
+            }
+            None => Ok(self.in_place(location.partition, offset)?.header),
+        }
     }
 
-    /// The header of the frame that has appended a record, its segment and its row.
-    pub(crate) fn in_place(
-        &self,
-        partition: PartitionId,
-        offset: u64,
-    ) -> Result<(FrameHeader, Arc<Segment>, u32), ReadError> {
+    /// Finds the frame that appended a record.
+    pub(crate) fn in_place(&self, partition: PartitionId, offset: u64) -> Result<FoundFrame, ReadError> {
         self.find(partition, offset, None, |segment, row| {
             let header = Chunk::header(segment, row)?.filter(|header| header.placement.holds(partition, offset));
-            Ok(header.map(|header| (header, segment.clone(), row)))
+            Ok(header.map(|header| FoundFrame { header, segment: segment.clone(), row }))
         })
     }
 
@@ -209,12 +236,23 @@ impl Reader {
             let begun = first_without(0..all, guess, begins_before)?;
             let first_index = table.segments[..begun].last().ok_or_else(trimmed)?.first_index;
             let segment = self.segments.find(|segment| segment.first_index <= first_index)?.ok_or_else(trimmed)?;
-            let by_rows = || row_of(&segment, partition, offset).map_or(Ok(None), |row| read(&segment, row));
+
+            let by_rows = || match row_of(&segment, partition, offset) {
+                Some(row) => read(&segment, row),
+                None => Ok(None),
+            };
             if let Some(found) = by_rows()? {
                 return Ok(found);
             }
+
             let damage = self.segments.correct_rows(&segment)?;
-            by_rows()?.ok_or_else(|| damage.map_or_else(|| lacks_record(&segment), ReadError::Damaged))
+            if let Some(found) = by_rows()? {
+                return Ok(found);
+            }
+            match damage {
+                Some(damage) => Err(ReadError::Damaged(damage)),
+                None => Err(lacks_record(&segment)),
+            }
         })
     }
 }
@@ -222,23 +260,48 @@ impl Reader {
 /// The last row of the partition that starts at or before `offset`. The binary search steps over the rows of other
 /// partitions, and begins at the end, where tails read.
 fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32> {
-    let (mut low, mut high, mut found) = (0, segment.written(), None);
+    let mut low = 0;
+    let mut high = segment.written();
+    let mut found = None;
     let mut middle = high.checked_sub(1)?;
     while low < high {
         let own = (low..=middle).rfind(|at| segment.index.partition(*at) == partition);
         match own.map(|at| (at, segment.index.get(at))) {
             Some((at, row)) if row.first_offset == offset => return Some(at),
             Some((at, row)) if row.first_offset > offset => high = at,
-            earlier => (low, found) = (middle + 1, earlier.map(|(at, _)| at).or(found)),
+            Some((at, _)) => {
+                found = Some(at);
+                low = middle + 1;
+            }
+            None => low = middle + 1,
         }
         middle = low.midpoint(high);
     }
     found
 }
 
+/// The header of a frame, and where the frame is.
+pub(crate) struct FoundFrame {
+    pub header: FrameHeader,
+    pub segment: Arc<Segment>,
+    pub row: u32,
+}
+
+/// The frames that a read takes from one segment or one extent.
 enum Source {
-    InPlace(Frames),
+    InPlace { first: Option<Frame>, rest: Frames },
     Relocated(std::vec::IntoIter<Frame>),
+}
+
+impl Source {
+    /// The next frame, which has the record at `offset`. `None` if the read must look for the record elsewhere.
+    fn next(&mut self, reader: &Reader, offset: u64) -> Result<Option<Frame>, ReadError> {
+        match self {
+            Source::InPlace { first, .. } if first.is_some() => Ok(first.take()),
+            Source::InPlace { rest, .. } => rest.next(reader, offset),
+            Source::Relocated(frames) => Ok(frames.next()),
+        }
+    }
 }
 
 /// Reads the frames of one partition in one segment, and no bytes of other entries.
@@ -258,10 +321,12 @@ impl Frames {
         if self.run.is_empty() {
             self.run = self.next_run().unwrap_or_default();
         }
+
         let Some(row) = self.run.next() else { return Ok(None) };
-        let [index, end] = [row, self.run.end].map(|row| self.segment.first_index + u64::from(row));
+        let index = self.segment.first_index + u64::from(row);
+        let end = self.segment.first_index + u64::from(self.run.end);
         let frame = self.chunk.frame(&reader.segments, &self.segment, index, end, self.bytes_max)?;
-        Ok(Some(frame).filter(|frame| has_record(frame, self.partition, offset)))
+        Ok(has_record(&frame, self.partition, offset).then_some(frame))
     }
 
     fn next_run(&self) -> Option<Range<u32>> {

@@ -2,8 +2,8 @@
 
 use derive_more::Display;
 
-/// The number of the only Raft group. Data directories, stores, backups and calls between nodes name it, so that a later
-/// version can have several. Partition ids and producer ids belong to the cluster, and not to a Raft group.
+/// The number of the only Raft group. Data directories, stores, backups and calls between nodes name it, so that a
+/// later version can have several. Partition ids and producer ids belong to the cluster, and not to a Raft group.
 pub const RAFT_GROUP: u32 = 0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Display)]

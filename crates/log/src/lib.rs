@@ -1,4 +1,4 @@
-//! The segmented log: its files on the disk, and the state computed from its entries (the fold).
+//! The segmented log: its files on the disk, and the state computed from its entries (the state machine).
 //!
 //! All code here is synchronous. It uses no clock, no randomness, no tasks and no network, does not know Raft, and
 //! reaches files only through `seedlog_runtime::disk`.

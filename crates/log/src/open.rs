@@ -37,10 +37,10 @@ pub struct Recovered {
     pub last: Option<EntryId>,
     /// The newest entry that is known to be committed. At or before `last`.
     pub committed: Option<EntryId>,
-    /// The newest checkpoint at or before `committed`. The fold of the committed entries starts here.
+    /// The newest checkpoint at or before `committed`. The replay of the committed entries starts here.
     pub checkpoint: Checkpoint,
     pub torn: Option<Torn>,
-    /// The damaged `.state` files, each with its damage. The start computed them from the entries before them, and wrote
+    /// The damaged `.state` files, each with its damage. Recovery computed them from the entries before them, and wrote
     /// them again.
     pub rewritten_states: Vec<(PathBuf, String)>,
 }
@@ -59,15 +59,10 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
         return Err(OpenError::Lost { path: dir.to_owned() });
     }
     disk.create_dir_all(dir).map_err(io("create"))?;
+
     let files = LogFiles::read(&*disk, dir)?;
-    for segment in &files.segments {
-        config.owner.check_owner(&path(dir, segment.first_index(), "store"), segment.store.header.owner)?;
-    }
-    let max = config.memory_bytes / 5 * 2;
-    if let Some(largest) = files.segments.iter().max_by_key(|it| it.store.bytes).filter(|it| it.store.bytes > max) {
-        let path = path(dir, largest.first_index(), "store");
-        return Err(OpenError::TooLarge { path, bytes: largest.store.bytes, max });
-    }
+    check_stores(&files, dir, &config)?;
+
     if let Some(Start { installing: true, before: checkpoint }) = &files.start {
         // The next `open` removes the files of the old log.
         drop(start_after(&disk, dir, checkpoint, &config).map_err(io("install the snapshot in"))?);
@@ -81,6 +76,7 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
             .map_err(io("create the first segment in"))?;
         return open(disk, dir, config);
     }
+
     let first_damaged = damaged_from::read(&*disk, dir);
     let checked = files.check(&*disk, dir, config.start_check_bytes_max, first_damaged)?;
     let opened = checked.finish(disk.clone(), dir, config, &files)?;
@@ -90,50 +86,82 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
     Ok(opened)
 }
 
+/// Checks that all stores belong to this node and fit into its memory.
+fn check_stores(files: &LogFiles, dir: &Path, config: &Config) -> Result<(), OpenError> {
+    for segment in &files.segments {
+        let store = path(dir, segment.first_index(), "store");
+        config.owner.check_owner(&store, segment.store.header.owner)?;
+    }
+
+    let max = config.memory_bytes / 5 * 2;
+    let largest = files.segments.iter().max_by_key(|segment| segment.store.bytes);
+    if let Some(largest) = largest
+        && largest.store.bytes > max
+    {
+        let path = path(dir, largest.first_index(), "store");
+        return Err(OpenError::TooLarge { path, bytes: largest.store.bytes, max });
+    }
+    Ok(())
+}
+
 impl CheckedLog {
     /// Prepares the files for the writer: removes leftovers, completes missing files, and makes the last batch durable.
-    fn finish(self, disk: Arc<dyn Disk>, dir: &Path, config: Config, files: &LogFiles) -> Result<Opened, OpenError> {
+    /// Returns the active segment.
+    fn prepare_files(
+        &self,
+        disk: &dyn Disk,
+        dir: &Path,
+        config: &Config,
+        files: &LogFiles,
+    ) -> Result<Segment, OpenError> {
         for leftover in &files.leftovers {
             disk.remove_if_exists(leftover).map_err(io_at("remove", leftover))?;
         }
+
         let mut active = None;
         for (at, checked) in self.segments.iter().enumerate() {
             if checked.state_missing {
-                self.write_state(&*disk, dir, at)?;
+                self.write_state(disk, dir, at)?;
             }
-            active = checked.complete(&*disk, dir, config.index_rows_max)?;
+            active = checked.complete(disk, dir, config.index_rows_max)?;
         }
-        let active = Arc::new(active.expect("the last segment is always scanned"));
-        let last_checked = self.segments.last().expect("a log has a segment");
-        let tail = last_checked.scanned.as_ref().expect("the last segment is always scanned");
-        rewrite_last_batch(&active, &self.tail_bytes, tail)
+        let active = active.expect("the last segment is always scanned");
+
+        rewrite_last_batch(&active, &self.tail_bytes, self.tail())
             .map_err(io_at("rewrite the last batch of", &active.store_path))?;
         for closed in files.segments.iter().rev().skip(1).filter(|closed| !closed.is_marked_closed) {
-            mark_closed(&*disk, dir, closed.first_index()).map_err(io_at("close a segment in", dir))?;
+            mark_closed(disk, dir, closed.first_index()).map_err(io_at("close a segment in", dir))?;
         }
         disk.sync_dir(dir).map_err(io_at("sync", dir))?;
+        Ok(active)
+    }
 
-        let (segments, committed) = (&self.segments, self.committed);
+    /// Prepares the files, and creates the reader and the writer.
+    fn finish(self, disk: Arc<dyn Disk>, dir: &Path, config: Config, files: &LogFiles) -> Result<Opened, OpenError> {
+        let active = Arc::new(self.prepare_files(&*disk, dir, &config, files)?);
+
+        let segments = &self.segments;
+        let committed = self.committed;
         let before = |at: usize| segments[at].before.clone().expect("the checks needed it");
         let infos = segments.iter().map(|segment| segment.info).collect();
         let table = Table::new(before(0), infos, active.clone());
         let shared = Arc::new(Segments::new(disk.clone(), dir, &config, table));
         let reader = Reader { segments: shared.clone() };
+
+        let tail = self.tail();
         let last = tail.after.last;
-        let checkpoint = before(self.fold_starts_at());
+        let checkpoint = before(self.replay_starts_at());
         let recovered = Recovered {
             rewritten_states: files.segments.iter().filter_map(|segment| segment.damaged_state(dir)).collect(),
             last_purged: before(0).last,
             last,
             committed: committed_id(&reader, committed, &checkpoint)?,
             checkpoint,
-            torn: self.torn,
+            torn: self.torn.clone(),
         };
-        let next_batch = segments
-            .iter()
-            .filter_map(|segment| segment.scanned.as_ref()?.last_batch.map(|(_, number)| number))
-            .max()
-            .map_or(1, |number| number + 1);
+
+        let last_batches = segments.iter().filter_map(|segment| segment.scanned.as_ref()?.last_batch);
+        let next_batch = last_batches.map(|batch| batch.number + 1).max().unwrap_or(1);
         let writer = Writer {
             disk,
             dir: dir.to_owned(),
@@ -142,7 +170,7 @@ impl CheckedLog {
             active,
             end: tail.end,
             allocated: tail.end,
-            fold: tail.after.clone(),
+            checkpoint: tail.after.clone(),
             timestamps: tail.timestamps.clone(),
             deferred: None,
             start_write: DeferredWrite::default(),
@@ -154,6 +182,7 @@ impl CheckedLog {
             unsealed: last.is_some(),
             failed: None,
         };
+        writer.assert_invariants();
         writer.estimate_checkpoint();
         Ok(Opened { writer, reader, recovered })
     }
@@ -165,9 +194,11 @@ impl CheckedLog {
             None => {
                 let SegmentInfo { first_index, salt, .. } = self.segments[at - 1].info;
                 let store = read_store(disk, &path(dir, first_index, "store"))?;
-                scan(&store, salt, &read_state_again(disk, dir, first_index)?, None).after
+                let previous = read_state_again(disk, dir, first_index)?;
+                scan(&store, salt, &previous, None).after
             }
         };
+
         let first_index = self.segments[at].info.first_index;
         // The store may have been damaged since the check.
         if before.next_index() != first_index {
@@ -184,6 +215,7 @@ impl CheckedSegment {
         let Some(scan) = &self.scanned else { return Ok(None) };
         let scanned = scan.rows.len() as u32;
         let rows = self.entries_if_closed.unwrap_or(index_rows_max.max(scanned));
+
         let index_path = path(dir, first_index, "index");
         let segment =
             Segment::open(disk, dir, first_index, salt, rows).map_err(io_at("open the segment with", &index_path))?;
@@ -201,9 +233,9 @@ fn io_at(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError
 /// lacks.
 fn rewrite_last_batch(active: &Segment, bytes: &Bytes, tail: &Scan) -> io::Result<()> {
     active.file.set_len(tail.end)?;
-    if let Some((start, _)) = tail.last_batch {
+    if let Some(batch) = tail.last_batch {
         // These are the bytes that are already there, so a torn write does no harm.
-        active.file.write_all_at(&bytes[start as usize..tail.end as usize], start)?;
+        active.file.write_all_at(&bytes[batch.position as usize..tail.end as usize], batch.position)?;
     }
     active.file.sync_data()
 }

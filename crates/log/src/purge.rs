@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub(crate) const START_MAGIC: [u8; 8] = *b"SLSTART2";
 
-/// The content of the file `start`, which says where the log begins. A start needs it to tell a purged segment from a
+/// The content of the file `start`, which says where the log begins. Recovery needs it to tell a purged segment from a
 /// lost one.
 ///
 /// ```text
@@ -43,7 +43,8 @@ impl Start {
     pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Start>, OpenError> {
         let path = start_path(dir);
         let Some(body) = atomic_file::read(disk, &path, START_MAGIC)? else { return Ok(None) };
-        OpenError::check_level(&path, body.get(1..).and_then(Checkpoint::level).unwrap_or_default())?;
+        let level = body.get(1..).and_then(Checkpoint::level).unwrap_or_default();
+        OpenError::check_level(&path, level)?;
         Start::decode(&body).map(Some).ok_or(OpenError::DamagedFile { path, what: "it does not decode" })
     }
 
@@ -66,7 +67,7 @@ pub struct PurgedFiles {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     files: Vec<PathBuf>,
-    /// The files may go only when the file `start` is durable.
+    /// The files may be removed only when the file `start` is durable.
     start_write: DeferredWrite,
 }
 
@@ -79,8 +80,8 @@ impl PurgedFiles {
         self.remove_watched(|| ())
     }
 
-    /// As [`PurgedFiles::remove`]. Holds a result of `watch` during each call of the disk, so that the caller can notice
-    /// a call that hangs.
+    /// As [`PurgedFiles::remove`]. Holds a result of `watch` during each call of the disk, so that the caller can
+    /// notice a call that hangs.
     ///
     /// # Errors
     /// [`WriteError::Io`].
@@ -88,13 +89,16 @@ impl PurgedFiles {
         if self.files.is_empty() {
             return Ok(());
         }
+
         let call = watch();
         self.start_write.finish()?;
         drop(call);
+
         for file in &self.files {
             let _call = watch();
             self.disk.remove_if_exists(file).map_err(io_at("remove", file))?;
         }
+
         let _call = watch();
         self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))
     }
@@ -109,21 +113,28 @@ pub(crate) fn start_after(
     config: &Config,
 ) -> io::Result<(Segment, PurgedFiles)> {
     crate::repair::synced_to::clear(&**disk, dir)?;
-    let segments = disk.list(dir)?.into_iter().filter_map(|name| Some((parse_name(&name)?.0, dir.join(name))));
-    let (earlier, later): (Vec<_>, Vec<_>) = segments.partition(|(index, _)| *index < checkpoint.next_index());
-    for (_, file) in later {
-        disk.remove_if_exists(&file)?;
+
+    let mut files = Vec::new();
+    for name in disk.list(dir)? {
+        let Some((first_index, _)) = parse_name(&name) else { continue };
+        let file = dir.join(name);
+        if first_index < checkpoint.next_index() {
+            files.push(file);
+        } else {
+            disk.remove_if_exists(&file)?;
+        }
     }
     disk.sync_dir(dir)?;
+
     let segment = Segment::create(&**disk, dir, checkpoint, config, config.index_rows_max)?;
     Start { before: checkpoint.clone(), installing: false }.write(&**disk, dir)?;
-    let files = earlier.into_iter().map(|(_, file)| file).collect();
+
     Ok((segment, PurgedFiles { disk: disk.clone(), dir: dir.to_owned(), files, start_write: DeferredWrite::default() }))
 }
 
 impl Writer {
-    /// Takes the segments that contain only entries up to `upto_index` out of the log, but never the active one. Returns
-    /// their files. Seals the last batch first.
+    /// Takes the segments that contain only entries up to `upto_index` out of the log, but never the active one.
+    /// Returns their files. Seals the last batch first.
     ///
     /// # Errors
     /// See [`Writer`].
@@ -137,16 +148,24 @@ impl Writer {
             if freed == 0 {
                 return Ok(writer.purged(Vec::new()));
             }
+
             // The last batch may have the only other copy of these records, or the trim that deletes them. Without its
-            // seal, a start would take damage in it for a torn tail, and go on without the records.
+            // seal, recovery would take damage in it for a torn tail, and continue without the records.
             if writer.unsealed {
                 writer.seal()?;
             }
+
             let files_of = |segment: &SegmentInfo| {
                 ["closed", "state", "index", "store"].map(|of| path(&writer.dir, segment.first_index, of))
             };
             let files: Vec<_> = table.segments[..freed].iter().flat_map(files_of).collect();
+
             let start = Start { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };
+            let first_kept = table.segments[freed].first_index;
+            assert_eq!(start.first_index(), first_kept, "the checkpoint is not that of the first remaining segment");
+            let synced = writer.synced;
+            assert!(first_kept.checked_sub(1) <= synced, "purge before index {first_kept}, but synced to {synced:?}");
+
             writer.write_start(start.clone())?;
             writer.segments.change(|table| {
                 drop(table.segments.drain(..freed));
@@ -181,27 +200,32 @@ impl Writer {
     pub fn install(&mut self, checkpoint: &Checkpoint) -> Result<PurgedFiles, WriteError> {
         self.check()?;
         assert!(!self.dirty, "installed before the batch was synced");
+
         self.guard(|writer| {
             let first_index = checkpoint.next_index();
             if first_index <= writer.segments.table().first_index() || writer.holds(checkpoint)? {
                 return Ok(writer.purged(Vec::new()));
             }
+
             writer.finish_deferred()?;
             let start = Start { before: checkpoint.clone(), installing: true };
             start.write(&*writer.disk, &writer.dir).map_err(io_at("write", &start_path(&writer.dir)))?;
+
             let segments = writer.segments.clone();
             let _files = segments.lock_files();
             writer.synced_to = None;
             let (segment, purged) = start_after(&writer.disk, &writer.dir, checkpoint, &writer.config)
                 .map_err(io_at("install the snapshot in", &writer.dir))?;
+
             let active = Arc::new(segment);
             let info = SegmentInfo::after(checkpoint, active.salt);
             segments.change(|table| {
                 table.continue_with(0, info, &active);
                 table.first = checkpoint.clone();
             });
+
             writer.activate_empty(active);
-            writer.fold = checkpoint.clone();
+            writer.checkpoint = checkpoint.clone();
             writer.synced = checkpoint.last.map(|last| last.index);
             writer.committed = writer.committed.max(writer.synced);
             writer.estimate_checkpoint();
@@ -226,7 +250,8 @@ mod tests {
 
     #[test]
     fn a_start_file_reads_back_as_written_and_anything_else_is_refused() {
-        let (disk, dir) = (SimDisk::new(0), Path::new("/"));
+        let disk = SimDisk::new(0);
+        let dir = Path::new("/");
         let checkpoint = Checkpoint { last: Some(EntryId { term: 3, index: 6 }), ..Checkpoint::default() };
         assert_eq!(Start::read(&disk, dir).unwrap(), None);
         for installing in [false, true] {

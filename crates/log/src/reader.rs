@@ -1,4 +1,4 @@
-//! Reads entries by index, for Raft. `find.rs` reads records by offset, and `retention.rs` finds what can go.
+//! Reads entries by index, for Raft. `find.rs` reads records by offset, and `retention.rs` finds what can be deleted.
 
 use crate::chunk::Chunk;
 use crate::error::ReadError;
@@ -96,9 +96,11 @@ impl Reader {
             if index >= end {
                 return Ok(());
             }
+
             let mut chunk = Chunk::default();
             while index < end {
-                if !visit(chunk.frame(&self.segments, &segment, index, end, bytes_hint)?) {
+                let frame = chunk.frame(&self.segments, &segment, index, end, bytes_hint)?;
+                if !visit(frame) {
                     return Ok(());
                 }
                 index += 1;

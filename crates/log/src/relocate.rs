@@ -4,12 +4,13 @@
 
 use crate::chunk::Chunk;
 use crate::error::ReadError;
-use crate::offset_table::row::OffsetTable;
+use crate::find::FoundFrame;
+use crate::offset_table::row::{End, OffsetTable};
 use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use crate::state::batch::Append;
 use crate::state::command::Command;
-use crate::state::extents::{Extent, Extents, Location};
+use crate::state::extents::{Extents, Location, Span};
 use crate::state::partition::{PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
@@ -20,7 +21,8 @@ use std::sync::Arc;
 
 /// The least distance of two rows of a relocation.
 const ROW_EVERY_BYTES: usize = 32 << 10;
-/// More than an extent takes in the log beside its records. These bytes count as live, because no relocation frees them.
+/// More than an extent takes in the log besides its records. These bytes count as live, because no relocation frees
+/// them.
 const EXTENT_BYTES: u64 = 384;
 /// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
@@ -58,12 +60,67 @@ impl Need {
 /// For each partition, a trim point and about the length of the frames before it. [`PartitionState::kept_bytes`] would
 /// not do: after records of different sizes it is far off, and relocation would never begin or never end.
 #[derive(Debug, Default)]
-pub struct TrimmedBytes(BTreeMap<PartitionId, (u64, u64)>);
+pub struct TrimmedBytes(BTreeMap<PartitionId, TrimPoint>);
+
+#[derive(Debug)]
+struct TrimPoint {
+    first_offset: u64,
+    bytes_before: u64,
+}
 
 impl TrimmedBytes {
     /// About the length of the partition's live frames, at the last call of [`Reader::space`].
     pub fn live_bytes(&self, partition: &PartitionState) -> u64 {
-        self.0.get(&partition.id).map_or(0, |(_, trimmed)| partition.appended_bytes.saturating_sub(*trimmed))
+        self.0.get(&partition.id).map_or(0, |point| partition.appended_bytes.saturating_sub(point.bytes_before))
+    }
+}
+
+/// Collects the live records of the oldest segment.
+struct NeedsBuilder<'a> {
+    topics: &'a Topics,
+    /// See [`Space::oldest_end`].
+    oldest_end: Option<u64>,
+    /// A partition's last extent is merged with the next records if they have fewer bytes than this together.
+    merged_bytes_max: u64,
+    needs: Vec<Need>,
+}
+
+impl NeedsBuilder<'_> {
+    /// `end` is the partition's end after the oldest segment. `trimmed_bytes` were appended before its trim point.
+    fn add(&mut self, partition: &PartitionState, end: End, trimmed_bytes: u64) {
+        let extents = self.topics.extents_of(partition.id);
+        let spans = || extents.into_iter().flat_map(Extents::spans);
+        let in_place_offsets = self.topics.first_in_place(partition)..end.next_offset.min(partition.next_offset);
+        let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes;
+
+        let is_in_oldest = |span: &Span<'_>| self.oldest_end.is_none_or(|end| span.extent.index() < end);
+        let merges = |span: &Span<'_>| {
+            let is_last = span.offsets.end == in_place_offsets.start && !in_place_offsets.is_empty();
+            is_last && in_place_bytes.end.saturating_sub(span.bytes.start) < self.merged_bytes_max
+        };
+        let merged_span = spans().find(|span| !is_in_oldest(span) && merges(span));
+        let merged = merged_span.map_or(0..0, |span| span.offsets);
+
+        let relocated = spans().filter(|span| is_in_oldest(span) || span.offsets == merged);
+        let ranges = relocated.map(|span| (span.offsets, span.bytes)).chain([(in_place_offsets, in_place_bytes)]);
+        for (offsets, bytes) in ranges {
+            if offsets.is_empty() {
+                continue;
+            }
+
+            let live_bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes));
+            let bytes = live_bytes.saturating_add(EXTENT_BYTES);
+            match self.needs.last_mut() {
+                Some(last) if last.partition == partition.id && last.offsets.end == offsets.start => {
+                    last.offsets.end = offsets.end;
+                    last.bytes = last.bytes.saturating_add(bytes);
+                }
+                _ => {
+                    let offsets = offsets.start.max(partition.first_offset)..offsets.end;
+                    self.needs.push(Need { partition: partition.id, offsets, bytes, merged: merged.clone() });
+                }
+            }
+        }
     }
 }
 
@@ -72,9 +129,14 @@ impl Reader {
     pub fn bytes_before(&self, index: u64) -> u64 {
         let table = self.segments.table();
         let Some(at) = table.find(index) else { return 0 };
-        let (active, closed) = (&table.active, table.segments[..at].iter().map(|segment| segment.bytes).sum::<u64>());
-        let is_active = (active.first_index..active.next_index()).contains(&index);
-        closed + if is_active { active.index.get((index - active.first_index) as u32).position } else { 0 }
+        let active = &table.active;
+        let closed = table.segments[..at].iter().map(|segment| segment.bytes).sum::<u64>();
+        if !(active.first_index..active.next_index()).contains(&index) {
+            return closed;
+        }
+
+        let row = (index - active.first_index) as u32;
+        closed + active.index.get(row).position
     }
 
     /// `trimmed` saves the reads for the partitions that were not trimmed since the last call. `extents_max` is the
@@ -96,54 +158,34 @@ impl Reader {
                 Some(_) => self.segments.end_before(table, 1, partition.id),
                 None => Ok(OffsetTable::of(topics).row(partition)),
             });
-            Ok((end, after_oldest.collect::<Result<Vec<_>, _>>()?, self.bytes_before(index)))
+            let after_oldest = after_oldest.collect::<Result<Vec<_>, _>>()?;
+            Ok((end, after_oldest, self.bytes_before(index)))
         })?;
-        trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|partition| partition.first_offset == known.0));
-        let (mut live_bytes, mut needs) = (topics.extents() as u64 * EXTENT_BYTES, Vec::<Need>::new());
-        // When extents become scarce, a small last extent is copied again with the next records, and they are one extent.
+        trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|now| now.first_offset == known.first_offset));
+
+        // When extents become scarce, a small last extent is copied again with the next records, and they are one
+        // extent.
         let merged_bytes_max = match topics.extents() {
             extents if extents >= extents_max => MERGED_BYTES_MAX,
             extents if extents > extents_max / 2 => MERGED_BYTES_MAX / 16,
             _ => 0,
         };
+        let mut builder = NeedsBuilder { topics, oldest_end, merged_bytes_max, needs: Vec::new() };
+
+        let mut live_bytes = topics.extents() as u64 * EXTENT_BYTES;
         for (partition, end) in with_records.zip(after_oldest) {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
-                Some((_, bytes)) => *bytes,
+                Some(known) => known.bytes_before,
                 None => self.bytes_before_offset(&topics.location(id), first_offset, false)?,
             };
-            trimmed.0.insert(id, (first_offset, trimmed_bytes));
-            live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
+            trimmed.0.insert(id, TrimPoint { first_offset, bytes_before: trimmed_bytes });
 
-            let extents = topics.extents_of(id);
-            let in_place = (
-                topics.first_in_place(partition)..end.next_offset.min(partition.next_offset),
-                extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes,
-            );
-            let merges = |offsets: &Range<u64>, bytes: &Range<u64>| {
-                let is_last = offsets.end == in_place.0.start && !in_place.0.is_empty();
-                is_last && in_place.1.end.saturating_sub(bytes.start) < merged_bytes_max
-            };
-            let spans = || extents.into_iter().flat_map(Extents::spans);
-            let is_in_oldest = |extent: &Extent| oldest_end.is_none_or(|end| extent.index() < end);
-            let merged = spans().find(|(extent, offsets, bytes)| !is_in_oldest(extent) && merges(offsets, bytes));
-            let merged = merged.map_or(0..0, |(_, offsets, _)| offsets);
-            let relocated = spans().filter(|(extent, offsets, _)| is_in_oldest(extent) || *offsets == merged);
-            let all = relocated.map(|(_, offsets, bytes)| (offsets, bytes)).chain([in_place.clone()]);
-            for (offsets, bytes) in all.filter(|(offsets, _)| !offsets.is_empty()) {
-                let bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes)).saturating_add(EXTENT_BYTES);
-                match needs.last_mut() {
-                    Some(last) if (last.partition, last.offsets.end) == (id, offsets.start) => {
-                        (last.offsets.end, last.bytes) = (offsets.end, last.bytes.saturating_add(bytes));
-                    }
-                    _ => {
-                        let offsets = offsets.start.max(first_offset)..offsets.end;
-                        needs.push(Need { partition: id, offsets, bytes, merged: merged.clone() });
-                    }
-                }
-            }
+            live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
+            builder.add(partition, end, trimmed_bytes);
         }
-        Ok(Space { live_bytes, dead_bytes: log_bytes.saturating_sub(live_bytes), oldest_end, needs })
+
+        Ok(Space { live_bytes, dead_bytes: log_bytes.saturating_sub(live_bytes), oldest_end, needs: builder.needs })
     }
 
     /// Reads the first of `offsets`, which the partition must have: one batch, and further ones up to `bytes_max` bytes
@@ -158,47 +200,62 @@ impl Reader {
         earlier: Option<&Relocation>,
         bytes_max: usize,
     ) -> Result<(Relocation, Bytes), ReadError> {
-        let bytes_before = match earlier.filter(|it| (it.partition, it.to) == (partition, offsets.start)) {
+        let adjacent = earlier.filter(|earlier| earlier.partition == partition && earlier.to == offsets.start);
+        let bytes_before = match adjacent {
             Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes),
             None => self.bytes_before_offset(&topics.location(partition), offsets.start, true)?,
         };
+
         let frames = self.record_frames(&topics.location(partition), offsets, bytes_max, usize::MAX)?;
         let mut bytes = 0;
-        let fitting = frames.iter().take_while(|frame| {
+        let mut fitting = 0;
+        for frame in &frames {
             bytes += frame.header.frame_length();
-            bytes <= bytes_max
-        });
-        Ok(Relocation::of(&frames[..fitting.count().max(1)], bytes_before))
+            if bytes > bytes_max {
+                break;
+            }
+            fitting += 1;
+        }
+        Ok(Relocation::of(&frames[..fitting.max(1)], bytes_before))
     }
 
-    /// [`PartitionState::appended_bytes`] before the batch with `offset`. Unless `is_exact`, the index gives the lengths
-    /// of frames, and includes the headers of write batches.
+    /// [`PartitionState::appended_bytes`] before the batch with `offset`. Unless `is_exact`, the index gives the
+    /// lengths of frames, and includes the headers of write batches.
     pub(crate) fn bytes_before_offset(
         &self,
         location: &Location,
         offset: u64,
         is_exact: bool,
     ) -> Result<u64, ReadError> {
-        let partition = location.partition;
-        match location.extents.as_ref().map(|extents| (extents, extents.find(offset))) {
-            _ if offset == 0 => return Ok(0),
-            Some((_, Some((extent, _)))) => return self.bytes_before_relocated(partition, extent, offset, is_exact),
-            Some((extents, None)) if offset == extents.end_offset => return Ok(extents.end_bytes),
-            _ => {}
+        if offset == 0 {
+            return Ok(0);
         }
-        let (_, segment, row) = self.in_place(partition, offset)?;
-        let mut bytes = self
-            .segments
-            .with_table(|table| {
-                let purged = ReadError::Purged { index: segment.first_index, first_index: table.first_index() };
-                self.segments.end_before(table, table.find(segment.first_index).ok_or(purged)?, partition)
-            })?
-            .appended_bytes;
+
+        let partition = location.partition;
+        if let Some(extents) = &location.extents {
+            if let Some((extent, _)) = extents.find(offset) {
+                return self.bytes_before_relocated(partition, extent, offset, is_exact);
+            }
+            if offset == extents.end_offset {
+                return Ok(extents.end_bytes);
+            }
+        }
+
+        let FoundFrame { segment, row, .. } = self.in_place(partition, offset)?;
+        let before_segment = self.segments.with_table(|table| {
+            let purged = ReadError::Purged { index: segment.first_index, first_index: table.first_index() };
+            let at = table.find(segment.first_index).ok_or(purged)?;
+            self.segments.end_before(table, at, partition)
+        })?;
+
+        let mut bytes = before_segment.appended_bytes;
         for row in (0..row).filter(|row| segment.index.partition(*row) == partition) {
-            bytes = bytes.saturating_add(match if is_exact { Chunk::header(&segment, row)? } else { None } {
+            let header = if is_exact { Chunk::header(&segment, row)? } else { None };
+            let frame_bytes = match header {
                 Some(header) => header.frame_length() as u64,
                 None => segment.index.get(row + 1).position.saturating_sub(segment.index.get(row).position),
-            });
+            };
+            bytes = bytes.saturating_add(frame_bytes);
         }
         Ok(bytes)
     }
@@ -211,6 +268,7 @@ impl Relocation {
         let mut new =
             Relocation { partition: first.partition, from: first.first_offset, bytes_before, ..Default::default() };
         let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
+
         for Frame { header, payload } in frames {
             if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
                 new.rows.push((header.placement.first_offset, body.len() as u64));
@@ -218,8 +276,10 @@ impl Relocation {
             body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));
             body.put_slice(payload);
             body.put_bytes(0, padded(payload.len()) - payload.len());
+
             let timestamp_ms = Append::inspect(payload).map_or(0, |append| append.timestamp_ms_max);
-            (new.to, new.timestamp_ms_max) = (header.placement.next_offset(), timestamp_ms.max(new.timestamp_ms_max));
+            new.to = header.placement.next_offset();
+            new.timestamp_ms_max = timestamp_ms.max(new.timestamp_ms_max);
         }
         (Relocation { bytes: body.len() as u64, ..new }, body.freeze())
     }

@@ -16,6 +16,13 @@ use crate::state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, 
 use bytes::Bytes;
 use std::ops::Range;
 
+/// Consecutive frames of an extent.
+struct ExtentFrames {
+    /// The appended bytes of the partition before the first frame.
+    bytes_before: u64,
+    frames: Vec<Frame>,
+}
+
 impl Reader {
     /// Frames with the first of `offsets`, from one extent: at least one, and about `bytes_max` bytes.
     pub(crate) fn relocated(
@@ -28,12 +35,13 @@ impl Reader {
         let trimmed = || ReadError::Trimmed { offset: offsets.start, first_offset: extents.list[0].first_offset };
         let (extent, end) = extents.find(offsets.start).ok_or_else(trimmed)?;
         let offsets = offsets.start..offsets.end.min(end);
-        Ok(self.read_extent(partition, extent, offsets, Some(bytes_max))?.1)
+        let found = self.read_extent(partition, extent, offsets, Some(bytes_max))?;
+        Ok(found.frames)
     }
 
     /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the batch with `offset`. Unless
-    /// `is_checked` and the whole entry is sound, damage can make the result wrong. Damage is no error here, because it
-    /// may be in deleted records, and must not stop the relocation of the others.
+    /// `is_checked` and the whole entry is sound, damage can make the result wrong. Damage is not an error here,
+    /// because it may be in deleted records, and must not stop the relocation of the others.
     pub(crate) fn bytes_before_relocated(
         &self,
         partition: PartitionId,
@@ -44,37 +52,41 @@ impl Reader {
         if offset == extent.first_offset {
             return Ok(extent.bytes_before);
         }
+
         let possible = extent.bytes_before..=extent.bytes_before.saturating_add(RELOCATION_BYTES_MAX as u64);
-        match self.read_extent(partition, extent, offset..offset + 1, (!is_checked).then_some(0)) {
-            Ok((bytes, _)) if is_checked || possible.contains(&bytes) => Ok(bytes),
+        let bytes_max = if is_checked { None } else { Some(0) };
+        match self.read_extent(partition, extent, offset..offset + 1, bytes_max) {
+            Ok(found) if is_checked || possible.contains(&found.bytes_before) => Ok(found.bytes_before),
             Err(error) if error.index_at().is_none() => Err(error),
             Err(_) if is_checked => self.bytes_before_relocated(partition, extent, offset, false),
             _ => Ok(extent.bytes_before),
         }
     }
 
-    /// Returns the appended bytes before the frames, and the frames. Without `bytes_max`, reads the whole entry.
+    /// Without `bytes_max`, reads the whole entry.
     fn read_extent(
         &self,
         partition: PartitionId,
         extent: Extent,
         offsets: Range<u64>,
         bytes_max: Option<usize>,
-    ) -> Result<(u64, Vec<Frame>), ReadError> {
+    ) -> Result<ExtentFrames, ReadError> {
         let index = extent.index();
         let segment = self.segments.find(|segment| segment.first_index <= index)?;
         let purged = || ReadError::Purged { index, first_index: self.first_index() };
         let segment = segment.filter(|segment| index < segment.next_index()).ok_or_else(purged)?;
+
         if let Some(bytes_max) = bytes_max
             && let Some((bytes_before, part)) = read_part(&segment, index, &offsets, bytes_max)?
             && let Some(found) = frames_of(part, bytes_before, partition, &offsets)
         {
             return Ok(found);
         }
+
         let payload = Chunk::default().frame(&self.segments, &segment, index, index + 1, usize::MAX)?.payload;
-        let whole = head(&payload).map(|(relocation, length)| (relocation.bytes_before, payload.slice(length..)));
-        let found = whole.and_then(|(bytes_before, body)| frames_of(body, bytes_before, partition, &offsets));
-        found.ok_or_else(|| lacks_record(&segment))
+        let (relocation, head_bytes) = head(&payload).ok_or_else(|| lacks_record(&segment))?;
+        let body = payload.slice(head_bytes..);
+        frames_of(body, relocation.bytes_before, partition, &offsets).ok_or_else(|| lacks_record(&segment))
     }
 }
 
@@ -98,6 +110,7 @@ fn read_part(
     let payload_at = segment.index.get(row).position + FRAME_HEADER_BYTES as u64;
     let first_bytes = Chunk::unchecked(segment, payload_at, RELOCATION_HEAD_BYTES_MAX)?;
     let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = head(&first_bytes) else { return Ok(None) };
+
     let (earlier, later) = rows.split_at(rows.partition_point(|(offset, _)| *offset <= offsets.start));
     let start = earlier.last().map_or(0, |(_, position)| *position as usize);
     let is_far = |(offset, position): &&(u64, u64)| {
@@ -105,7 +118,9 @@ fn read_part(
     };
     let body_bytes = (header.payload_length as usize).saturating_sub(head_bytes);
     let end = later.iter().find(is_far).map_or(body_bytes, |(_, position)| body_bytes.min(*position as usize));
-    let part = Chunk::unchecked(segment, payload_at + (head_bytes + start.min(end)) as u64, end.saturating_sub(start))?;
+
+    let part_at = payload_at + (head_bytes + start.min(end)) as u64;
+    let part = Chunk::unchecked(segment, part_at, end.saturating_sub(start))?;
     Ok(Some((bytes_before.saturating_add(start as u64), part)))
 }
 
@@ -116,8 +131,9 @@ fn frames_of(
     mut bytes_before: u64,
     partition: PartitionId,
     offsets: &Range<u64>,
-) -> Option<(u64, Vec<Frame>)> {
-    let (mut frames, mut offset) = (Vec::new(), offsets.start);
+) -> Option<ExtentFrames> {
+    let mut frames = Vec::new();
+    let mut offset = offsets.start;
     while !bytes.is_empty() && offset < offsets.end {
         let Some(header) = FrameHeader::decode(&bytes, 0, 0).filter(|it| it.frame_length() <= bytes.len()) else {
             break;
@@ -127,9 +143,13 @@ fn frames_of(
             bytes_before = bytes_before.saturating_add(whole.len() as u64);
             continue;
         }
+
         let Ok(frame) = Frame::decode(&whole, 0, 0) else { break };
-        offset = has_record(&frame, partition, offset).then_some(frame.header.placement.next_offset())?;
+        if !has_record(&frame, partition, offset) {
+            return None;
+        }
+        offset = frame.header.placement.next_offset();
         frames.push(frame);
     }
-    (!frames.is_empty()).then_some((bytes_before, frames))
+    (!frames.is_empty()).then_some(ExtentFrames { bytes_before, frames })
 }

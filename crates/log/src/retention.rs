@@ -1,8 +1,8 @@
 //! Where the limits of a topic cut a partition, and which segments no partition needs. Only entries that appended
 //! records count: a refused batch evicts nothing.
 //!
-//! The callers pass the state after a committed entry, and the index of this entry. Later segments do not count, because
-//! a truncation may remove them.
+//! The callers pass the state after a committed entry, and the index of this entry. Later segments do not count,
+//! because a truncation may remove them.
 
 use crate::error::ReadError;
 use crate::reader::Reader;
@@ -14,9 +14,9 @@ use crate::state::topics::Topics;
 use std::ops::Range;
 
 impl Reader {
-    /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest one that leaves
-    /// at most `bytes_max` bytes. If that leaves less than half of them, it is the one before, so that the newest
-    /// records do not go when their segment closes. Deleted records do not count.
+    /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest
+    /// one that leaves at most `bytes_max` bytes. If that leaves less than half of them, it is the one before, so that
+    /// the newest records are not deleted when their segment closes. Deleted records do not count.
     ///
     /// # Errors
     /// If an offset table can neither be read nor computed, or if the partition's first record is needed and damaged.
@@ -28,9 +28,12 @@ impl Reader {
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
         let after = |bytes: u64| partition.appended_bytes.saturating_sub(bytes);
-        let goes = |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
+        let is_evicted =
+            |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
         let spans = location.extents.iter().flat_map(|extents| extents.spans());
-        let by_extents = spans.take_while(|(.., bytes)| goes(bytes)).last().map_or(0..0, |(_, offsets, _)| offsets);
+        let last_evicted = spans.take_while(|span| is_evicted(&span.bytes)).last();
+        let by_extents = last_evicted.map_or(0..0, |span| span.offsets);
+
         let by_segments = self.segments.with_table(|table| {
             let begun = table.begun_by(index);
             let end_before = |at| self.segments.end_before(table, at, partition.id);
@@ -38,16 +41,20 @@ impl Reader {
             if too_large == 0 {
                 return Ok(0..0);
             }
+
             let next = end_before(too_large.min(begun - 1))?;
             let before = end_before(too_large - 1)?;
             let kept = if after(next.appended_bytes) < bytes_max.div_ceil(2) { before } else { next };
             Ok(before.next_offset..kept.next_offset)
         })?;
+
         // The records from `too_large_from` on exceed the limit, but a trim may have deleted some of them.
-        let (too_large_from, point) = (by_extents.start.max(by_segments.start), by_extents.end.max(by_segments.end));
+        let too_large_from = by_extents.start.max(by_segments.start);
+        let point = by_extents.end.max(by_segments.end);
         if !(too_large_from + 1..point).contains(&partition.first_offset) {
             return Ok(point);
         }
+
         let deleted_bytes = self.bytes_before_offset(location, partition.first_offset, false)?;
         Ok(if after(deleted_bytes) > bytes_max { point } else { partition.first_offset })
     }
@@ -79,25 +86,29 @@ impl Reader {
     }
 
     /// The newest checkpoint after which the log can start, so that it still has every record of `topics`, and purges
-    /// only entries up to `committed_index`. `None` if no segment can go.
+    /// only entries up to `committed_index`. `None` if no segment can be purged.
     ///
     /// # Errors
     /// If a checkpoint can neither be read nor computed from the entries before it.
     pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
         let upto_index =
             topics.oldest_extent().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
+
         self.segments.with_table(|table| {
             let can_begin = |at| {
                 for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
-                    if topics.first_in_place(partition) < self.segments.end_before(table, at, partition.id)?.next_offset
-                    {
+                    let end = self.segments.end_before(table, at, partition.id)?;
+                    if topics.first_in_place(partition) < end.next_offset {
                         return Ok(false);
                     }
                 }
                 Ok(true)
             };
             let starts = first_without(0..table.begun_by(upto_index), 1, can_begin)?;
-            (starts > 1).then(|| self.segments.checkpoint_for_purge(table, starts - 1)).transpose()
+            if starts <= 1 {
+                return Ok(None);
+            }
+            self.segments.checkpoint_for_purge(table, starts - 1).map(Some)
         })
     }
 

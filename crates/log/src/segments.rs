@@ -87,15 +87,17 @@ impl Table {
 
     /// The number of the segment, if the log still has the same files of it.
     pub fn position(&self, segment: &SegmentInfo) -> Option<usize> {
-        let same = |at: &usize| {
-            let found = &self.segments[*at];
-            (found.first_index, found.version) == (segment.first_index, segment.version)
-        };
-        self.find(segment.first_index).filter(same)
+        let at = self.find(segment.first_index)?;
+        (self.segments[at].key() == segment.key()).then_some(at)
     }
 
     /// Replaces the segment with the number `at` and all later ones.
     pub fn continue_with(&mut self, at: usize, segment: SegmentInfo, active: &Arc<Segment>) {
+        let first_index = segment.first_index;
+        assert_eq!(first_index, active.first_index, "the open files belong to another segment");
+        let previous = self.segments[..at].last().map(|previous| previous.first_index);
+        assert!(previous < Some(first_index), "segment {first_index} cannot follow segment {previous:?}");
+
         self.segments.truncate(at);
         self.segments.push(segment);
         self.renew(at);
@@ -125,9 +127,15 @@ pub(crate) struct Segments {
     /// The newest checkpoint that was chosen for a purge.
     for_purge: Mutex<Option<Checkpoint>>,
     offset_tables: OffsetTables,
-    /// The first index of the last segment that the writer began, and the write of its `.state` file.
-    newest_state: Mutex<(u64, DeferredWrite)>,
+    newest_state: Mutex<NewestState>,
     pub checkpoint_size: Arc<CheckpointSize>,
+}
+
+/// The last segment that the writer began, and the write of its `.state` file.
+#[derive(Clone, Default)]
+struct NewestState {
+    first_index: u64,
+    write: DeferredWrite,
 }
 
 /// About how large the next checkpoint will be.
@@ -167,39 +175,49 @@ impl Segments {
         self.table.read().expect("no holder panics").clone()
     }
 
-    /// Changes the table, and closes the files of segments that are not in it any more. A read that uses such files keeps
-    /// them open until it is done.
+    /// Changes the table, and closes the files of segments that are not in it any more. A read that uses such files
+    /// keeps them open until it is done.
     pub fn change(&self, change: impl FnOnce(&mut Table)) {
-        change(Arc::make_mut(&mut self.table.write().expect("no holder panics")));
+        let mut current = self.table.write().expect("no holder panics");
+        change(Arc::make_mut(&mut current));
+        drop(current);
+
         let table = self.table();
         self.open().retain(|(segment, _)| table.position(segment).is_some());
     }
 
-    /// Closes the active segment, whose store has `bytes` bytes, and continues with `active`. `state` writes its `.state`.
+    /// Closes the active segment, whose store has `bytes` bytes, and continues with `active`. `state` writes its
+    /// `.state`.
     pub fn begin(&self, active: &Arc<Segment>, offsets: OffsetTable, state: DeferredWrite, bytes: u64) {
-        *self.newest_state.lock().expect("no holder panics") = (active.first_index, state);
-        let table = self.table();
+        let old = self.table();
+        let old_end = old.next_index();
+        let first_index = active.first_index;
+        assert!(first_index == old_end, "segment {first_index} follows a segment that ends at index {old_end}");
+
+        *self.newest_state.lock().expect("no holder panics") = NewestState { first_index, write: state };
         self.change(|table| {
             let last = table.segments.len();
             table.segments[last - 1].bytes = bytes;
-            table.continue_with(last, SegmentInfo::new(active.first_index, active.salt, 0), active);
+            table.continue_with(last, SegmentInfo::new(first_index, active.salt, 0), active);
             self.offset_tables.set_newest(table.segments[last].key(), offsets);
         });
-        self.keep_open(table.segments[table.segments.len() - 1], &table.active);
+
+        let closed = old.segments[old.segments.len() - 1];
+        self.keep_open(closed, &old.active);
     }
 
     /// Returns when the `.state` file of the newest segment is durable.
     pub fn finish_state(&self) -> Result<(), WriteError> {
-        let (_, write) = self.newest_state.lock().expect("no holder panics").clone();
-        write.finish()
+        let newest = self.newest_state.lock().expect("no holder panics").clone();
+        newest.write.finish()
     }
 
     /// After this call, a missing `.state` file of this segment is damage.
     pub fn wait_for_state(&self, first_index: u64) {
-        let (newest_index, write) = self.newest_state.lock().expect("no holder panics").clone();
-        if newest_index == first_index {
+        let newest = self.newest_state.lock().expect("no holder panics").clone();
+        if newest.first_index == first_index {
             // The writer reports a failure.
-            let _ = write.finish();
+            let _ = newest.write.finish();
         }
     }
 
@@ -219,7 +237,7 @@ impl Segments {
             if at + 1 == table.segments.len() {
                 return Ok(Some(table.active.clone()));
             }
-            // If the segment was purged, truncated or replaced meanwhile, the new table has the answer.
+            // If the segment was purged, truncated or replaced meanwhile, try again with the new table.
             if let Some(segment) = self.open_closed(&table.segments[at], table.end_of(at))? {
                 return Ok(Some(segment));
             }
@@ -231,6 +249,7 @@ impl Segments {
         if let Some(open) = self.if_open(segment) {
             return Ok(Some(open));
         }
+
         let _files = self.lock_files();
         if let Some(open) = self.if_open(segment) {
             return Ok(Some(open));
@@ -239,6 +258,7 @@ impl Segments {
         if !is_there() {
             return Ok(None);
         }
+
         let entries = (end - segment.first_index) as u32;
         match Segment::open(&*self.disk, &self.dir, segment.first_index, segment.salt, entries) {
             Ok(open) => {
@@ -259,8 +279,7 @@ impl Segments {
     /// The segment, if its files are open.
     pub fn if_open(&self, segment: &SegmentInfo) -> Option<Arc<Segment>> {
         let mut open = self.open();
-        let same = |(it, _): &(SegmentInfo, _)| (it.first_index, it.version) == (segment.first_index, segment.version);
-        let at = open.iter().rposition(same)?;
+        let at = open.iter().rposition(|(candidate, _)| candidate.key() == segment.key())?;
         open[at..].rotate_left(1);
         open.last().map(|(_, segment)| segment.clone())
     }
@@ -270,13 +289,19 @@ impl Segments {
         if self.table().position(&segment).is_none() {
             return;
         }
+
         open.push((segment, files.clone()));
+
         let mut bytes = 0;
-        let fitting = open.iter().rev().take(self.open_max).take_while(|(_, files)| {
+        let mut fitting = 0;
+        for (_, files) in open.iter().rev().take(self.open_max) {
             bytes += u64::from(files.index.rows()) * ROW_BYTES as u64;
-            bytes <= self.open_bytes_max
-        });
-        let excess = open.len() - fitting.count().max(1);
+            if bytes > self.open_bytes_max {
+                break;
+            }
+            fitting += 1;
+        }
+        let excess = open.len() - fitting.max(1);
         open.drain(..excess);
     }
 
@@ -284,26 +309,33 @@ impl Segments {
         self.open.lock().expect("no holder panics")
     }
 
-    /// The checkpoint before the segment with the number `at`. If its `.state` file is damaged or missing, the checkpoint
-    /// is computed from the segment before.
+    /// The checkpoint before the segment with the number `at`. If its `.state` file is damaged or missing, the
+    /// checkpoint is computed from the segment before.
     ///
     /// # Errors
     /// [`ReadError::Purged`] if the log does not have the segment any more. Other errors name the file of an earlier
     /// segment that cannot be read.
     pub fn checkpoint(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
         self.wait_for_state(table.segments[at].first_index);
-        let state = |at: usize| read_state(&*self.disk, &self.dir, table.segments[at].first_index).ok().flatten();
-        let (mut from, mut checkpoint) = (at, None);
-        while from > 0 && checkpoint.is_none() {
-            checkpoint = state(from);
-            from -= usize::from(checkpoint.is_none());
-        }
-        let mut checkpoint = checkpoint.unwrap_or_else(|| table.first.clone());
+
+        let (from, mut checkpoint) = self.last_readable_checkpoint(table, at);
         for before in from..at {
-            let scanned = self.scan(&table.segments[before], &checkpoint, table.end_of(before));
-            checkpoint = scanned.map_err(|error| self.purged(&table.segments[at]).unwrap_or(error))?.after;
+            match self.scan(&table.segments[before], &checkpoint, table.end_of(before)) {
+                Ok(scan) => checkpoint = scan.after,
+                Err(error) => return Err(self.purged(&table.segments[at]).unwrap_or(error)),
+            }
         }
         Ok(checkpoint)
+    }
+
+    /// The number of the last segment up to `upto` whose checkpoint can be read, and this checkpoint.
+    fn last_readable_checkpoint(&self, table: &Table, upto: usize) -> (usize, Checkpoint) {
+        for at in (1..=upto).rev() {
+            if let Ok(Some(checkpoint)) = read_state(&*self.disk, &self.dir, table.segments[at].first_index) {
+                return (at, checkpoint);
+            }
+        }
+        (0, table.first.clone())
     }
 
     /// The end of a partition before the segment with the number `at`.
@@ -314,11 +346,13 @@ impl Segments {
         if at == 0 {
             return Ok(OffsetTable::of(&table.first.state.topics).end(partition));
         }
+
         let key = table.segments[at].key();
         let open = || self.disk.open(&path(&self.dir, key.first_index, "state"), OpenMode::Read).ok();
         if let Some(end) = self.offset_tables.end(key, partition, open) {
             return Ok(end);
         }
+
         let computed = OffsetTable::of(&self.checkpoint(table, at)?.state.topics);
         self.offset_tables.insert_computed(key, computed.clone());
         Ok(computed.end(partition))
@@ -342,14 +376,19 @@ impl Segments {
         gone.then(|| ReadError::Purged { index: segment.first_index, first_index: table.first_index() })
     }
 
-    /// As [`Segments::checkpoint`], for a purge of the segments before. The purge that follows a trim asks again and gets
-    /// the same answer, whatever happens to the files.
+    /// As [`Segments::checkpoint`], for a purge of the segments before. The purge that follows a trim asks again and
+    /// gets the same result, whatever happens to the files.
     pub fn checkpoint_for_purge(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
         let mut chosen = self.for_purge.lock().expect("no holder panics");
-        match &*chosen {
-            Some(chosen) if chosen.next_index() == table.segments[at].first_index => Ok(chosen.clone()),
-            _ => Ok(chosen.insert(self.checkpoint(table, at)?).clone()),
+        if let Some(chosen) = &*chosen
+            && chosen.next_index() == table.segments[at].first_index
+        {
+            return Ok(chosen.clone());
         }
+
+        let checkpoint = self.checkpoint(table, at)?;
+        *chosen = Some(checkpoint.clone());
+        Ok(checkpoint)
     }
 
     /// Scans the entries of a segment before the entry `end`.
@@ -358,12 +397,15 @@ impl Segments {
     /// If one of them is damaged or cannot be read.
     pub fn scan(&self, segment: &SegmentInfo, before: &Checkpoint, end: u64) -> Result<Scan, ReadError> {
         let store = path(&self.dir, segment.first_index, "store");
-        let opened = self.disk.open(&store, OpenMode::Read).map_err(|error| Unreadable { position: 0, error });
-        let scan = opened.and_then(|file| scan_file(&*file, segment.salt, before, Some(end - segment.first_index)));
-        let scan = scan.map_err(|unreadable| unreadable.at(&store))?;
+        let file =
+            self.disk.open(&store, OpenMode::Read).map_err(|error| Unreadable { position: 0, error }.at(&store))?;
+        let entries = end - segment.first_index;
+        let scan =
+            scan_file(&*file, segment.salt, before, Some(entries)).map_err(|unreadable| unreadable.at(&store))?;
         if scan.after.next_index() == end {
             return Ok(scan);
         }
+
         Err(ReadError::Damaged(Damage {
             file: store,
             position: scan.end,
@@ -383,15 +425,17 @@ impl Segments {
         let Some(at) = found.filter(|at| table.segments[*at].first_index == segment.first_index) else {
             return Err(ReadError::Purged { index: segment.first_index, first_index: table.first_index() });
         };
+
         let before = self.checkpoint(&table, at)?;
         let scan = segment.scan(&before).map_err(|unreadable| unreadable.at(&segment.store_path))?;
-        segment.correct_rows(&scan.rows[..scan.rows.len().min(segment.written() as usize)]);
+        let readable = scan.rows.len().min(segment.written() as usize);
+        segment.correct_rows(&scan.rows[..readable]);
         Ok(scan.damage(&segment.store_path, Some(segment.next_index())))
     }
 }
 
 /// The first of the segment `numbers` for which `holds` is false, or their end. If it holds for a segment, it must hold
-/// for all earlier ones. The search begins at `guess`. While `holds` is true from there, the steps double, so an answer
+/// for all earlier ones. The search begins at `guess`. While `holds` is true from there, the steps double, so a result
 /// soon after `guess` takes few lookups.
 ///
 /// # Errors
@@ -413,6 +457,7 @@ pub(crate) fn first_without(
                 found => break found?,
             }
         };
+
         if is_before {
             low = at + 1;
             step = (2 * step + 1).min(high);

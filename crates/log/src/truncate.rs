@@ -18,13 +18,17 @@ impl Writer {
     pub fn truncate_from(&mut self, index: u64) -> Result<(), WriteError> {
         self.check()?;
         assert!(!self.dirty, "truncated before the batch was synced");
-        self.guard(|writer| writer.truncate(index)).map(|()| self.note_synced())
+
+        self.guard(|writer| writer.truncate(index))?;
+        self.note_synced();
+        Ok(())
     }
 
     fn truncate(&mut self, index: u64) -> Result<(), WriteError> {
-        if index >= self.fold.next_index() {
+        if index >= self.checkpoint.next_index() {
             return Ok(());
         }
+
         self.finish_deferred()?;
         let segments = self.segments.clone();
         let table = segments.table();
@@ -32,12 +36,17 @@ impl Writer {
             return Err(WriteError::Purged { index, first_index: table.first_index() });
         };
         let info = table.segments[last];
+
         // Check the remaining entries before anything is removed. If this segment is damaged, only the next segment
         // shows where it ends, so the next segment must stay.
-        let scan = segments.scan(&info, &segments.checkpoint(&table, last)?, index)?;
+        let before = segments.checkpoint(&table, last)?;
+        let scan = segments.scan(&info, &before, index)?;
+        let entries = (index - info.first_index) as u32;
+        assert_eq!(scan.rows.len(), entries as usize, "entries of segment {} before index {index}", info.first_index);
+
         self.synced_to = None;
         synced_to::clear(&*self.disk, &self.dir).map_err(io_at("remove the file `synced_to` in", &self.dir))?;
-        let entries = (index - info.first_index) as u32;
+
         let _files = segments.lock_files();
         // The index of a closed segment is only as long as needed. Open the segment with a longer one.
         let rows = self.config.index_rows_max.max(entries + 1);
@@ -46,9 +55,11 @@ impl Writer {
         let active = Arc::new(active.map_err(io_at("reopen", &store))?);
         active.correct_rows(&scan.rows);
         active.publish(entries);
+
         // Hide the entries from readers before they are removed.
         let is_active = last + 1 == table.segments.len();
-        if let Some(open) = if is_active { Some(table.active.clone()) } else { segments.if_open(&info) } {
+        let in_use = if is_active { Some(table.active.clone()) } else { segments.if_open(&info) };
+        if let Some(open) = in_use {
             open.publish(entries);
         }
         segments.change(|table| table.continue_with(last, info, &active));
@@ -56,23 +67,27 @@ impl Writer {
             let closed = table.segments[last..].iter().map(|segment| segment.first_index);
             unmark_closed(&*self.disk, &self.dir, closed).map_err(io_at("reopen", &store))?;
         }
+
         // Remove the newest segment first, and make each step durable, so that a crash leaves no gap. Remove the state
         // before the store, because a state without a store means that a store was lost.
         for segment in table.segments[last + 1..].iter().rev() {
             self.remove(segment.first_index, &["state", "index"])?;
             self.remove(segment.first_index, &["store"])?;
         }
+
         // The last batch header may now announce more frames than there are. A scan accepts this if the next batch
         // starts here.
         active.file.set_len(scan.end).map_err(io_at("truncate", &store))?;
         active.file.sync_data().map_err(io_at("sync", &store))?;
+
         self.active = active;
         self.end = scan.end;
         self.allocated = scan.end;
         self.timestamps = scan.timestamps;
-        self.fold = scan.after;
-        self.synced = self.fold.last.map(|last| last.index);
+        self.checkpoint = scan.after;
+        self.synced = self.checkpoint.last.map(|last| last.index);
         self.unsealed = true;
+        assert_eq!(self.checkpoint.next_index(), index, "the log does not end where it was truncated");
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Checks every byte of a log that no process uses, with the same checks as a start. Changes nothing.
+//! Checks every byte of a log that no process uses, with the same checks as recovery. Changes nothing.
 
 use crate::atomic_file;
 use crate::check::{CheckedLog, LogFiles, SegmentFiles, Torn};
@@ -21,7 +21,7 @@ pub struct Report {
     pub damage: Vec<Damage>,
     /// Files that do not decode, each with the reason.
     pub damaged_files: Vec<(PathBuf, &'static str)>,
-    /// The torn tail that the next start will cut off. This is no damage.
+    /// The torn tail that the next start will cut off. This is not damage.
     pub torn: Option<Torn>,
     /// `None` if the log is damaged or missing.
     pub end: Option<LogEnd>,
@@ -31,14 +31,15 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEnd {
     pub last: Option<EntryId>,
-    /// Of all records that were ever appended, so many are certainly committed. The others may be.
+    /// Of all records that were ever appended, this many are certainly committed. The others may be.
     pub committed_records: u64,
     pub appended_records: u64,
     /// The records that the topics have now.
     pub kept_records: u64,
     /// The topics after the last entry, without the records that this log lacks.
     pub topics: Vec<TopicInfo>,
-    /// By topic, the number of old records whose relocation the node has not received, although their segments are gone.
+    /// By topic, the number of old records whose relocation the node has not received, although their segments are
+    /// gone.
     pub lacking: BTreeMap<String, u64>,
     /// The append time of the last record, or a later time.
     pub time_ms: u64,
@@ -82,6 +83,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
             checked => checked?,
         }
     }
+
     let mut files = match LogFiles::read(disk, dir) {
         Err(OpenError::DamagedFile { path, what }) => {
             report.note(path, what);
@@ -89,6 +91,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
         }
         files => files?,
     };
+
     for segment in &mut files.segments {
         for kind in ["store", "state"] {
             disk.forget_cached(&path(dir, segment.first_index(), kind));
@@ -103,17 +106,18 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     if files.segments.is_empty() {
         return Ok(report);
     }
+
     // Check each segment alone first, so that damage in one segment does not hide damage in another. Then check them
     // together.
     let mut after = files.before_first(disk, dir).unwrap_or_default();
     for (at, segment) in files.segments.iter().enumerate() {
         // Without a state, the segment starts where the one before ends.
-        let Some(before) = segment
-            .state_once(disk, dir)
-            .or_else(|| (after.next_index() == segment.first_index()).then(|| after.clone()))
-        else {
-            continue;
+        let before = match segment.state_once(disk, dir) {
+            Some(state) => state,
+            None if after.next_index() == segment.first_index() => after.clone(),
+            None => continue,
         };
+
         let store = path(dir, segment.first_index(), "store");
         let bytes = read_store(disk, &store)?;
         let scan = scan(&bytes, segment.store.header.salt, &before, None);
@@ -128,9 +132,12 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
         });
         after = scan.after;
     }
+
     match files.check(disk, dir, u64::MAX, None) {
         Ok(checked) => {
-            report.end = report.is_sound().then(|| end(disk, dir, &checked)).transpose()?;
+            if report.is_sound() {
+                report.end = Some(end(disk, dir, &checked)?);
+            }
             report.torn = checked.torn;
         }
         Err(OpenError::Damaged(damage)) if !report.damage.contains(&damage) => report.damage.push(damage),
@@ -143,19 +150,25 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
 
 /// All segments of `checked` were scanned.
 fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
-    let after = &checked.segments.last().and_then(|last| last.scanned.as_ref()).expect("it was scanned").after;
+    let first = checked.segments[0].before.as_ref().expect("it was scanned");
+    let after = &checked.tail().after;
     let mut topics = (*after.state.topics).clone();
     let mut lacking = BTreeMap::new();
-    for (id, first_offset) in after.lacking(checked.segments[0].before.as_ref().expect("it was scanned")) {
-        if let Some((partition, topic)) = topics.partition(id).and_then(|it| Some((it, topics.get(it.topic)?))) {
+    for (id, first_offset) in after.lacking(first) {
+        if let Some(partition) = topics.partition(id)
+            && let Some(topic) = topics.get(partition.topic)
+        {
             *lacking.entry(topic.name.to_string()).or_default() += first_offset.saturating_sub(partition.first_offset);
         }
         _ = topics.trim(id, first_offset);
     }
-    let segment = &checked.segments[checked.fold_starts_at()];
+
+    let segment = &checked.segments[checked.replay_starts_at()];
     let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
-    let committed = scan(&bytes, segment.info.salt, segment.before.as_ref().expect("it was scanned"), Some(entries));
+    let before = segment.before.as_ref().expect("it was scanned");
+    let committed = scan(&bytes, segment.info.salt, before, Some(entries));
+
     Ok(LogEnd {
         last: after.last,
         committed_records: committed.after.state.appended_records,
@@ -184,9 +197,9 @@ pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<Report, OpenError
             report.damaged_files.push((dir, "it contained a log, but its files are missing"));
         }
         Ok(Some(IdentityFile { identity, .. })) => {
-            let stores = report.segments.iter().map(|segment| (segment.store.clone(), segment.first_index));
-            for (store, first_index) in stores.collect::<Vec<_>>() {
-                let owner = read_store_header(disk, &store, first_index)?.owner;
+            for segment in &report.segments {
+                let store = segment.store.clone();
+                let owner = read_store_header(disk, &store, segment.first_index)?.owner;
                 if identity.check_owner(&store, owner).is_err() {
                     report.damaged_files.push((store, "it belongs to another node"));
                 }
@@ -208,6 +221,7 @@ pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> 
         disk.forget_cached(&path);
         atomic_file::check(disk, &path)?;
     }
+
     // A purge writes `start` before it removes the first segment.
     let start = crate::purge::start_path(dir);
     let is_missing = |path: &Path| disk.exists(path).is_ok_and(|exists| !exists);
@@ -217,8 +231,8 @@ pub fn verify_small_files(disk: &dyn Disk, dir: &Path) -> Result<(), OpenError> 
     Ok(())
 }
 
-/// The files of `dir` that belong to no segment and that a start reads. All of them have the format of [`atomic_file`].
-/// A start ignores the files of other programs, and does not need `synced_to`.
+/// The files of `dir` that belong to no segment and that recovery reads. All have the format of [`atomic_file`].
+/// Recovery ignores the files of other programs, and does not need `synced_to`.
 fn atomic_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
     let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
     let small = names.iter().filter(|name| ["damaged_from", "start", "tail_lost", "vote"].contains(&name.as_str()));

@@ -1,7 +1,7 @@
 //! Appends batches of entries to the newest segment, and opens the next segment when it is full.
 //!
-//! The writer writes a batch only after the previous batch is synced. So at most one batch is unsynced, and a start can
-//! tell a torn tail from damage.
+//! The writer writes a batch only after the previous batch is synced. So at most one batch is unsynced, and recovery
+//! can tell a torn tail from damage.
 
 use crate::config::Config;
 use crate::deferred::DeferredWrite;
@@ -9,7 +9,7 @@ use crate::error::WriteError;
 use crate::offset_table::row::{OffsetTable, Timestamps};
 use crate::segment::encode::{self, Encoded, Place};
 use crate::segment::files::{Segment, mark_closed, state_body, write_state_body};
-use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, padded};
+use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, STORE_HEADER_BYTES, padded};
 use crate::segments::Segments;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::entry::{Entry, EntryId};
@@ -31,15 +31,17 @@ pub struct Writer {
     pub(crate) end: u64,
     /// Length of the active store, including the zeros written ahead.
     pub(crate) allocated: u64,
-    /// The fold after the last entry written. It provides the offsets, record counts and append times of new entries.
-    pub(crate) fold: Checkpoint,
-    /// Of the active segment.
+    /// The state after the last entry written. It provides the offsets, record counts and append times of new entries.
+    pub(crate) checkpoint: Checkpoint,
+    /// The largest timestamps in the active segment.
     pub(crate) timestamps: Timestamps,
     /// The write of the newest `.state` file, until the caller takes it.
     pub(crate) deferred: Option<DeferredWrite>,
     /// The write of the file `start` for the last purge.
     pub(crate) start_write: DeferredWrite,
+    /// The number of the next write batch.
     pub(crate) next_batch: u64,
+    /// Index of the last durable entry.
     pub(crate) synced: Option<u64>,
     /// The file `synced_to`, if it is open.
     pub(crate) synced_to: Option<Arc<dyn File>>,
@@ -69,8 +71,9 @@ impl Writer {
         self.check()?;
         assert!(!self.dirty, "batch {} issued before the one before it was synced", self.next_batch);
         if entries.is_empty() {
-            return self.check();
+            return Ok(());
         }
+
         self.guard(|writer| {
             writer.roll_unless_fits(entries)?;
             writer.write_batch(entries)
@@ -85,19 +88,23 @@ impl Writer {
         self.guard(|writer| {
             writer.active.file.sync_data().map_err(io_at("sync", &writer.active.store_path))?;
             writer.check_store_is_in_place()?;
+
             writer.dirty = false;
-            writer.synced = writer.fold.last.map(|last| last.index);
+            writer.synced = writer.checkpoint.last.map(|last| last.index);
             writer.note_synced();
             Ok(())
         })
     }
 
-    /// Writes to a removed file succeed, but no start finds them again.
+    /// Writes to a removed file succeed, but they are lost at the next restart.
     pub(crate) fn check_store_is_in_place(&self) -> Result<(), WriteError> {
         let Segment { file, store_path, .. } = &*self.active;
-        let gone = || io::Error::new(io::ErrorKind::NotFound, "another program has removed or replaced the file");
-        let found = file.is_at(store_path).and_then(|is_there| is_there.then_some(()).ok_or_else(gone));
-        found.map_err(io_at("find", store_path))
+        if file.is_at(store_path).map_err(io_at("find", store_path))? {
+            return Ok(());
+        }
+
+        let gone = io::Error::new(io::ErrorKind::NotFound, "another program has removed or replaced the file");
+        Err(io_at("find", store_path)(gone))
     }
 
     /// Writes and syncs an empty batch. After this, damage in the batch before it can be told from a torn tail.
@@ -107,6 +114,7 @@ impl Writer {
     pub fn seal(&mut self) -> Result<(), WriteError> {
         self.check()?;
         assert!(!self.dirty, "sealed before the batch was synced");
+
         self.guard(|writer| writer.write_batch(&[]))?;
         self.sync()?;
         self.unsealed = false;
@@ -125,17 +133,17 @@ impl Writer {
 
     /// The last entry written.
     pub fn last(&self) -> Option<EntryId> {
-        self.fold.last
+        self.checkpoint.last
     }
 
-    /// The fold after the last entry written.
+    /// The state after the last entry written.
     pub fn state(&self) -> &crate::state::state_machine::State {
-        &self.fold.state
+        &self.checkpoint.state
     }
 
     /// See [`Checkpoint::trim_of_lacking`].
     pub fn trim_of_lacking(&self) -> Option<Entry> {
-        self.fold.trim_of_lacking(&self.segments.table().first)
+        self.checkpoint.trim_of_lacking(&self.segments.table().first)
     }
 
     /// Index of the last durable entry.
@@ -144,7 +152,7 @@ impl Writer {
     }
 
     /// The write of a new segment's `.state` file, which the caller should finish on another thread. See
-    /// [`Config::deferred_checkpoint_bytes_min`]. After a crash, a start computes the file from the segment before.
+    /// [`Config::deferred_checkpoint_bytes_min`]. After a crash, recovery computes the file from the segment before.
     pub fn take_deferred(&mut self) -> Option<DeferredWrite> {
         self.deferred.take()
     }
@@ -162,9 +170,9 @@ impl Writer {
         self.segments.checkpoint_size.bytes() >= self.config.deferred_checkpoint_bytes_min
     }
 
-    /// Call this after each change of the fold.
+    /// Call this after each change of the state.
     pub(crate) fn estimate_checkpoint(&self) {
-        self.segments.checkpoint_size.estimated.store(self.fold.state.estimated_bytes(), Ordering::Relaxed);
+        self.segments.checkpoint_size.estimated.store(self.checkpoint.state.estimated_bytes(), Ordering::Relaxed);
     }
 
     fn segment_bytes(&self) -> u64 {
@@ -172,7 +180,10 @@ impl Writer {
     }
 
     pub(crate) fn check(&self) -> Result<(), WriteError> {
-        self.failed.clone().map_or(Ok(()), Err)
+        match &self.failed {
+            Some(error) => Err(error.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Runs `step`, unless an earlier step failed. The writer keeps the first error and returns it from all later
@@ -182,7 +193,29 @@ impl Writer {
         step: impl FnOnce(&mut Writer) -> Result<R, WriteError>,
     ) -> Result<R, WriteError> {
         self.check()?;
-        step(self).inspect_err(|error| self.failed = Some(error.clone()))
+
+        let result = step(self);
+        match &result {
+            Ok(_) => self.assert_invariants(),
+            Err(error) => self.failed = Some(error.clone()),
+        }
+        result
+    }
+
+    /// These invariants hold after recovery, and after each successful write, sync, roll, truncation, purge or repair.
+    pub(crate) fn assert_invariants(&self) {
+        let Writer { end, allocated, synced, dirty, .. } = *self;
+        assert!(end >= STORE_HEADER_BYTES, "write position {end} is inside the store header");
+        assert!(end <= allocated, "write position {end} is past the {allocated} allocated bytes");
+        assert!(end.is_multiple_of(8), "write position {end} is not aligned");
+
+        let readable = self.active.next_index();
+        let applied = self.checkpoint.next_index();
+        assert!(readable == applied, "the active segment ends at index {readable}, but the state at index {applied}");
+
+        let written = self.last().map(|last| last.index);
+        assert!(synced <= written, "synced index {synced:?} is past the last written index {written:?}");
+        assert!(dirty || synced == written, "no sync is pending, but index {written:?} is past the synced {synced:?}");
     }
 
     fn roll_unless_fits(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
@@ -193,32 +226,40 @@ impl Writer {
         if may_grow && rows > self.active.index.rows() as usize {
             self.replace_active((rows as u32).saturating_add(self.config.index_rows_max))?;
         }
-        let fits = end <= self.segment_bytes() && rows <= self.active.index.rows() as usize;
-        let fits = fits && !entries[0].begins_segment();
+
+        let index_has_room = rows <= self.active.index.rows() as usize;
+        let store_has_room = end <= self.segment_bytes() && !entries[0].begins_segment();
         // An empty segment takes a batch of any size if its index has enough rows.
-        if fits || (self.active.written() == 0 && rows <= self.active.index.rows() as usize) {
+        let is_empty = self.active.written() == 0;
+        if index_has_room && (store_has_room || is_empty) {
             return Ok(());
         }
+
         self.roll(self.config.index_rows_max.max(entries.len() as u32))
     }
 
     /// Closes the active segment and opens the next one, with an index of `rows` rows.
     pub(crate) fn roll(&mut self, rows: u32) -> Result<(), WriteError> {
+        assert!(!self.dirty, "rolled at index {} before the last batch was synced", self.checkpoint.next_index());
+
         let old = self.active.clone();
         if old.written() == 0 {
             // The segment is empty, but its index is too short: open the same segment again with a longer index.
             return self.replace_active(rows);
         }
+
         // Remove the zeros written ahead. The new length need not be durable.
         old.file.set_len(self.end).map_err(io_at("truncate", &old.store_path))?;
         // At most one `.state` file is missing after a crash.
         self.segments.finish_state()?;
-        let first_index = self.fold.next_index();
+
+        let first_index = self.checkpoint.next_index();
         Segment::create_store(&*self.disk, &self.dir, first_index, &self.config).map_err(io_at(CREATE, &self.dir))?;
         mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
 
         // Both branches sync the directory, so the mark is durable before the new segment has an entry.
-        let preceding = Arc::new(std::mem::replace(&mut self.timestamps, Timestamps::from_index(first_index)));
+        let timestamps = std::mem::replace(&mut self.timestamps, Timestamps::from_index(first_index));
+        let preceding = Arc::new(timestamps);
         let state = self.state_write(preceding.clone());
         if self.defers_checkpoints() {
             self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))?;
@@ -229,7 +270,7 @@ impl Writer {
 
         let segment = Segment::open(&*self.disk, &self.dir, first_index, self.config.salt, rows);
         let active = Arc::new(segment.map_err(io_at(CREATE, &self.dir))?);
-        let offsets = OffsetTable { topics: self.fold.state.topics.clone(), preceding: Some(preceding) };
+        let offsets = OffsetTable { topics: self.checkpoint.state.topics.clone(), preceding: Some(preceding) };
         self.segments.begin(&active, offsets, state, self.end);
         self.activate_empty(active);
         Ok(())
@@ -240,8 +281,9 @@ impl Writer {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let closed = self.active.clone();
-        let checkpoint = self.fold.clone();
+        let checkpoint = self.checkpoint.clone();
         let size = self.segments.checkpoint_size.clone();
+
         DeferredWrite::new(move || {
             closed.index.flush().map_err(io_at("flush the index of", &closed.store_path))?;
             let body = state_body(&checkpoint, Some(preceding));
@@ -255,6 +297,7 @@ impl Writer {
         let Segment { first_index, salt, ref store_path, .. } = *self.active;
         let segment = Segment::open(&*self.disk, &self.dir, first_index, salt, rows);
         let active = Arc::new(segment.map_err(io_at("reopen", store_path))?);
+
         active.publish(self.active.written());
         self.segments.change(|table| table.active = active.clone());
         self.active = active;
@@ -263,7 +306,7 @@ impl Writer {
 
     /// Makes a segment without entries the active one.
     pub(crate) fn activate_empty(&mut self, active: Arc<Segment>) {
-        self.end = crate::segment::format::STORE_HEADER_BYTES;
+        self.end = STORE_HEADER_BYTES;
         self.allocated = self.end;
         self.timestamps = Timestamps::from_index(active.first_index);
         self.active = active;
@@ -276,33 +319,42 @@ impl Writer {
             number: self.next_batch,
             committed: self.committed.min(self.synced),
         };
-        // After an error, `fold` is somewhere inside the batch. This does no harm, because the writer stops after an
-        // error.
-        let Encoded { parts, length, rows } = encode::batch(&place, &mut self.fold, entries)?;
-        let store = &self.active;
+        // After an error, the state includes a part of the batch. This is harmless, because the writer then stops.
+        let Encoded { parts, length, rows } = encode::batch(&place, &mut self.checkpoint, entries)?;
+
         let end = self.end + length as u64;
         if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX {
-            let ahead = (end + self.config.prewrite_bytes).min(self.segment_bytes().max(end));
-            match store.file.allocate(ahead) {
-                Ok(()) => self.allocated = ahead,
-                // Writing ahead only saves time. If the batch itself does not fit on the disk, its write fails below.
-                Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
-                Err(error) => return Err(io_at("write zeros to", &store.store_path)(error)),
-            }
+            self.preallocate(end)?;
         }
+        let store = &self.active;
         store.file.write_all_parts_at(&parts, self.end).map_err(io_at("write", &store.store_path))?;
+
         let written = store.written();
         for (at, row) in rows.iter().enumerate() {
             store.index.put(written + at as u32, *row);
             self.timestamps.note(row.partition, &entries[at].payload);
         }
         store.publish(written + rows.len() as u32);
+
         self.end = end;
         self.allocated = self.allocated.max(end);
         self.next_batch += 1;
         self.dirty = true;
         self.unsealed |= !entries.is_empty();
         self.estimate_checkpoint();
+        Ok(())
+    }
+
+    /// Writes zeros ahead, beyond a batch that ends at the position `batch_end`.
+    fn preallocate(&mut self, batch_end: u64) -> Result<(), WriteError> {
+        let length_max = self.segment_bytes().max(batch_end);
+        let length = (batch_end + self.config.prewrite_bytes).min(length_max);
+        match self.active.file.allocate(length) {
+            Ok(()) => self.allocated = length,
+            // Writing ahead only saves time. If the batch itself does not fit on the disk, its own write fails.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+            Err(error) => return Err(io_at("write zeros to", &self.active.store_path)(error)),
+        }
         Ok(())
     }
 }

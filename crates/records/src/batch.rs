@@ -32,12 +32,13 @@ const APPEND_TIME: u8 = 8;
 pub struct Batch(pub(crate) Bytes);
 
 impl Batch {
-    /// Checks the header, and nothing behind it.
+    /// Checks only the header.
     ///
     /// # Errors
     /// As [`Batch::count_of`].
     pub fn parse(bytes: Bytes) -> Result<Batch, BadBatch> {
-        Batch::count_of(&bytes).map(|_| Batch(bytes))
+        Batch::count_of(&bytes)?;
+        Ok(Batch(bytes))
     }
 
     /// The number of records according to the header.
@@ -48,6 +49,7 @@ impl Batch {
         if bytes.len() < HEADER_BYTES {
             return Err(BadBatch::Short { bytes: bytes.len() });
         }
+
         let number = |at| i32::from_be_bytes(get(bytes, at));
         expect("magic byte", bytes[MAGIC].into(), 2)?;
         expect("length", number(LENGTH).into(), (bytes.len() - LEADER_EPOCH) as i64)?;
@@ -83,7 +85,7 @@ impl Batch {
         bytes.get(..HEADER_BYTES).map_or(-1, |header| i64::from_be_bytes(get(header, MAX_TIMESTAMP)))
     }
 
-    /// A copy in which Kafka's clients see `time_ms` as the timestamp of each record ("LogAppendTime"). A log does not
+    /// A copy in which Kafka clients see `time_ms` as the timestamp of each record ("LogAppendTime"). A log does not
     /// accept such a batch.
     pub fn with_append_time(&self, time_ms: i64) -> Batch {
         let mut bytes = self.0.to_vec();
@@ -133,27 +135,35 @@ impl Batch {
         bytes_max: usize,
         mut visit: impl FnMut(&Record<'_>) -> Result<(), E>,
     ) -> Result<Batch, E> {
-        let (found, computed) = (u32::from_be_bytes(get(&self.0, CRC)), checksum(&self.0));
+        let found = u32::from_be_bytes(get(&self.0, CRC));
+        let computed = checksum(&self.0);
         if found != computed {
             return Err(BadBatch::Checksum { found, computed }.into());
         }
         if let Some(ProducerSequence { id, epoch, sequence }) = self.producer() {
             ProducerSequence::new(id, epoch.into(), sequence.into())?;
         }
-        let (mut count, mut newest) = (0, None);
+
+        let mut count = 0;
+        let mut newest = None;
         for record in self.records(bytes_max)?.from(0) {
             let record = record?;
-            (count, newest) = (count + 1, newest.max(Some(record.timestamp_ms)));
+            count += 1;
+            newest = newest.max(Some(record.timestamp_ms));
             visit(&record)?;
         }
         expect("record count", self.count().into(), count)?;
         let newest = newest.ok_or(BadBatch::Count { found: 0 })?.to_be_bytes();
+
         let stored = [(0, &[0; 8][..]), (LEADER_EPOCH, &[0; 4]), (MAX_TIMESTAMP, &newest)];
         if stored.iter().all(|(at, field)| self.0[*at..].starts_with(field)) {
             return Ok(self);
         }
+
         let mut bytes = Vec::from(self.0);
-        stored.iter().for_each(|(at, field)| set(&mut bytes, *at, field));
+        for (at, field) in &stored {
+            set(&mut bytes, *at, field);
+        }
         Ok(Batch(sealed(bytes)))
     }
 }
@@ -176,7 +186,8 @@ fn checksum(batch: &[u8]) -> u32 {
 
 /// Fills in the length and the checksum.
 pub(crate) fn sealed(mut batch: Vec<u8>) -> Bytes {
-    let (length, crc) = ((batch.len() - LEADER_EPOCH) as u32, checksum(&batch));
+    let length = (batch.len() - LEADER_EPOCH) as u32;
+    let crc = checksum(&batch);
     set(&mut batch, LENGTH, &length.to_be_bytes());
     set(&mut batch, CRC, &crc.to_be_bytes());
     batch.into()

@@ -31,12 +31,15 @@ impl Builder {
     ) {
         let (first, largest) = self.timestamps.get_or_insert((timestamp_ms, timestamp_ms));
         *largest = timestamp_ms.max(*largest);
-        let (delta, index, count) =
-            (timestamp_ms.wrapping_sub(*first), self.count.into(), headers.clone().count() as i64);
-        let of_headers: usize =
+        let delta = timestamp_ms.wrapping_sub(*first);
+        let index = self.count.into();
+        let count = headers.clone().count() as i64;
+        let header_bytes: usize =
             headers.clone().map(|(name, value)| bytes_len(Some(name.as_bytes())) + bytes_len(value)).sum();
+        let length = 1 + len(delta) + len(index) + bytes_len(key) + bytes_len(value) + len(count) + header_bytes;
+
         let out = &mut self.bytes;
-        put(out, (1 + len(delta) + len(index) + bytes_len(key) + bytes_len(value) + len(count) + of_headers) as i64);
+        put(out, length as i64);
         out.push(0);
         put(out, delta);
         put(out, index);
@@ -50,14 +53,17 @@ impl Builder {
         self.count += 1;
     }
 
-    /// Uses the codec only if the batch gets smaller by it.
+    /// Uses the codec only if it makes the batch smaller.
     pub fn finish(self, codec: Compression) -> Batch {
         let Builder { mut bytes, count, timestamps } = self;
-        if let Some(smaller) = codec.compress(&bytes[HEADER_BYTES..]).filter(|it| HEADER_BYTES + it.len() < bytes.len())
+
+        if let Some(compressed) = codec.compress(&bytes[HEADER_BYTES..])
+            && HEADER_BYTES + compressed.len() < bytes.len()
         {
-            bytes = [&bytes[..HEADER_BYTES], &smaller].concat();
+            bytes = [&bytes[..HEADER_BYTES], &compressed].concat();
             set(&mut bytes, batch::ATTRIBUTES, &(codec as u16).to_be_bytes());
         }
+
         let (first, largest) = timestamps.unwrap_or((-1, -1));
         bytes[batch::MAGIC] = 2;
         set(&mut bytes, batch::LAST_OFFSET_DELTA, &(count - 1).to_be_bytes());
@@ -74,7 +80,9 @@ impl Builder {
 impl<V: AsRef<[u8]>> FromIterator<V> for Batch {
     fn from_iter<I: IntoIterator<Item = V>>(values: I) -> Batch {
         let mut builder = Builder::with_capacity(0);
-        values.into_iter().for_each(|value| builder.push(0, None, Some(value.as_ref()), std::iter::empty()));
+        for value in values {
+            builder.push(0, None, Some(value.as_ref()), std::iter::empty());
+        }
         builder.finish(Compression::None)
     }
 }

@@ -9,11 +9,11 @@ use std::str::FromStr;
 /// Kafka's Java client writes snappy in the blocks of the library snappy-java:
 /// `| this magic | version u32 | oldest version u32 | for each block: length u32, bytes |`, big endian.
 const SNAPPY_BLOCKS: &[u8] = b"\x82SNAPPY\0";
-/// Java's client and aiokafka read no other versions.
+/// The Java client and aiokafka read no other versions.
 const SNAPPY_VERSIONS: &[u8] = &[0, 0, 0, 1, 0, 0, 0, 1];
-/// The decoder also knows an older format of frames, which Kafka's clients do not read.
+/// The decoder also knows an older format of frames, which Kafka clients do not read.
 const LZ4_FRAME: &[u8] = &[0x04, 0x22, 0x4d, 0x18];
-/// A bit in the byte after [`LZ4_FRAME`]. Java's client reads no frame without it.
+/// A bit in the byte after [`LZ4_FRAME`]. The Java client reads no frame without it.
 const LZ4_INDEPENDENT_BLOCKS: u8 = 0x20;
 
 /// A codec, with its number in the attributes of a batch.
@@ -63,6 +63,7 @@ impl Compression {
             // A frame may ask for a large window, but the decoder touches only as much of it as it decodes.
             Compression::Zstd => zstd::Decoder::with_buffer(&mut rest).and_then(|decoder| read(decoder, max)),
         };
+
         let invalid = |what| BadBatch::Compressed { codec: self, what };
         match decompressed.map_err(|error| invalid(error.to_string()))? {
             None => Err(BadBatch::TooLarge { codec: self, bytes: bytes.len(), max }),
@@ -73,7 +74,7 @@ impl Compression {
     }
 }
 
-/// The decoder of LZ4 takes the end of its input for the end of a frame. Kafka's clients do not.
+/// The decoder of LZ4 takes the end of its input for the end of a frame. Kafka clients do not.
 struct NoEndMark;
 
 impl Read for NoEndMark {
@@ -91,18 +92,22 @@ fn read(decoder: impl Read, max: usize) -> io::Result<Option<Vec<u8>>> {
 
 /// As [`read`].
 fn snappy(mut bytes: &[u8], max: usize) -> io::Result<Option<Vec<u8>>> {
-    let (has_blocks, mut out) = (bytes.starts_with(SNAPPY_BLOCKS), Vec::new());
+    let has_blocks = bytes.starts_with(SNAPPY_BLOCKS);
+    let mut out = Vec::new();
     if has_blocks {
         let blocks = bytes[SNAPPY_BLOCKS.len()..].strip_prefix(SNAPPY_VERSIONS);
         bytes = blocks.ok_or_else(|| io::Error::other("the header has other versions than 1 and 1"))?;
     }
+
     while !bytes.is_empty() {
         let mut length = (bytes.len() as u32).to_be_bytes();
         if has_blocks {
             bytes.read_exact(&mut length)?;
         }
         let block = bytes.split_off(..u32::from_be_bytes(length) as usize).ok_or(io::ErrorKind::UnexpectedEof)?;
-        let (start, length) = (out.len(), snap::raw::decompress_len(block)?);
+
+        let start = out.len();
+        let length = snap::raw::decompress_len(block)?;
         if length > max - start {
             return Ok(None);
         }

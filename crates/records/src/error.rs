@@ -1,4 +1,4 @@
-//! Why bytes are no valid batch.
+//! Why bytes are not a valid batch.
 
 use crate::Compression;
 

@@ -2,7 +2,7 @@
 
 use crate::BadBatch;
 
-/// A log remembers so many batches of a producer in each partition. So a producer has at most so many unanswered.
+/// A log remembers this many batches of a producer in each partition. So a producer has at most this many in flight.
 pub const IN_FLIGHT_MAX: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -44,7 +44,10 @@ impl<'a> Iterator for Headers<'a> {
     type Item = Header<'a>;
 
     fn next(&mut self) -> Option<Header<'a>> {
-        Some((str::from_utf8(take_bytes(&mut self.0)??).ok()?, take_bytes(&mut self.0)?))
+        let name = take_bytes(&mut self.0).flatten()?;
+        let name = str::from_utf8(name).ok()?;
+        let value = take_bytes(&mut self.0)?;
+        Some((name, value))
     }
 }
 
@@ -55,17 +58,22 @@ impl Records {
 
     /// The records from the position `first` on. An error is the last item.
     pub fn from(&self, first: u32) -> impl Iterator<Item = Result<Record<'_>, BadBatch>> {
-        let (mut rest, mut index) = (&self.bytes[..], 0);
+        let mut rest = &self.bytes[..];
+        let mut index = 0;
         std::iter::from_fn(move || {
             while !rest.is_empty() {
-                let (this, before) = (index, rest.len());
+                let this = index;
+                let before = rest.len();
                 index += 1;
                 let record = match take_bytes(&mut rest).flatten() {
                     Some(_) if this < first => continue,
                     Some(fields) => self.decode(this, before - rest.len(), fields),
                     None => Err(BadBatch::Record { index: this, field: "length" }),
                 };
-                return Some(record.inspect_err(|_| rest = &[]));
+                if record.is_err() {
+                    rest = &[];
+                }
+                return Some(record);
             }
             None
         })
@@ -73,12 +81,19 @@ impl Records {
 
     fn decode<'a>(&self, index: u32, bytes: usize, mut fields: &'a [u8]) -> Result<Record<'a>, BadBatch> {
         let bad = |field| BadBatch::Record { index, field };
-        fields.split_off_first().filter(|attributes| **attributes == 0).ok_or_else(|| bad("attribute byte"))?;
-        let timestamp_ms =
-            self.base_timestamp_ms.wrapping_add(take::<64>(&mut fields).ok_or_else(|| bad("timestamp"))?);
-        take::<32>(&mut fields).filter(|delta| *delta == i64::from(index)).ok_or_else(|| bad("offset delta"))?;
-        let (key, value) =
-            (take_bytes(&mut fields).ok_or_else(|| bad("key"))?, take_bytes(&mut fields).ok_or_else(|| bad("value"))?);
+        if fields.split_off_first() != Some(&0) {
+            return Err(bad("attribute byte"));
+        }
+        let timestamp_delta = take::<64>(&mut fields).ok_or_else(|| bad("timestamp"))?;
+        let timestamp_ms = self.base_timestamp_ms.wrapping_add(timestamp_delta);
+        let offset_delta = take::<32>(&mut fields);
+        if offset_delta != Some(i64::from(index)) {
+            return Err(bad("offset delta"));
+        }
+
+        let key = take_bytes(&mut fields).ok_or_else(|| bad("key"))?;
+        let value = take_bytes(&mut fields).ok_or_else(|| bad("value"))?;
+
         let count = take::<32>(&mut fields).filter(|count| *count >= 0).ok_or_else(|| bad("header count"))?;
         if count > HEADERS_MAX {
             return Err(BadBatch::Headers { index, count, max: HEADERS_MAX });
@@ -90,6 +105,7 @@ impl Records {
         if !rest.0.is_empty() {
             return Err(bad("length"));
         }
+
         Ok(Record { index, bytes, timestamp_ms, key, value, headers: Headers(fields) })
     }
 }

@@ -4,7 +4,7 @@ use crate::{Batch, Builder, Compression};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
 
-/// Batches from two of Kafka's clients, each with all codecs in their order. `samples/make.py` recorded them.
+/// Batches from two Kafka clients, each with all codecs in their order. `samples/make.py` recorded them.
 fn samples() -> Vec<Vec<u8>> {
     let lines = include_str!("../samples/batches.txt").lines();
     lines.map(|line| BASE64_STANDARD.decode(line.rsplit(' ').next().unwrap()).unwrap()).collect()
@@ -36,13 +36,17 @@ fn the_samples_hold_the_same_records_and_without_a_codec_the_same_bytes_as_ours(
 #[test]
 fn the_kept_inputs_still_pass() {
     let corpus = include_str!("../../fuzz/corpus/records.base64");
-    corpus.lines().for_each(|line| fuzzing::records(&BASE64_STANDARD.decode(line).unwrap()));
+    for line in corpus.lines() {
+        fuzzing::records(&BASE64_STANDARD.decode(line).unwrap());
+    }
 }
 
 /// Our batch with other bytes at these positions, and the right checksum.
 fn changed(edits: &[(usize, u8)]) -> Vec<u8> {
     let mut bytes = ours(Compression::None).bytes().to_vec();
-    edits.iter().for_each(|(at, byte)| set(&mut bytes, *at, &[*byte]));
+    for (at, byte) in edits {
+        set(&mut bytes, *at, &[*byte]);
+    }
     sealed(bytes).to_vec()
 }
 
@@ -98,14 +102,18 @@ proptest! {
         mut bytes in prop::sample::select(samples()),
         edits in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..4),
     ) {
-        edits.into_iter().for_each(|(at, byte)| *at.get_mut(&mut bytes) = byte);
+        for (at, byte) in edits {
+            *at.get_mut(&mut bytes) = byte;
+        }
         fuzzing::records(&bytes);
     }
 
     #[test]
     fn any_timestamps_come_back(times in prop::collection::vec(any::<i64>(), 3..9), first in 0..3_usize) {
         let mut builder = Builder::with_capacity(0);
-        times.iter().for_each(|time| builder.push(*time, None, None, [].into_iter()));
+        for time in &times {
+            builder.push(*time, None, None, [].into_iter());
+        }
         let records = builder.finish(Compression::None).records(0).unwrap();
         let read: Vec<i64> = records.from(first as u32).map(|record| record.unwrap().timestamp_ms).collect();
         prop_assert_eq!(read, &times[first..]);

@@ -20,10 +20,11 @@ pub fn put(out: &mut Vec<u8>, number: i64) {
     out.push(rest as u8);
 }
 
-/// Takes a number of at most `BITS` bits. Kafka's clients fail at a longer form.
+/// Takes a number of at most `BITS` bits. Kafka clients fail at a longer form.
 #[inline]
 pub fn take<const BITS: u32>(bytes: &mut &[u8]) -> Option<i64> {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *bytes.split_off_first()?;
         if BITS - shift < 7 && byte >> (BITS - shift) != 0 {

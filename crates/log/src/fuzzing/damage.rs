@@ -23,14 +23,14 @@ struct Log {
     seal: (String, usize),
 }
 
-/// Damages a sealed log and opens it. Checks that the log serves only entries that were appended. If the start checks
+/// Damages a sealed log and opens it. Checks that the log serves only entries that were appended. If recovery checks
 /// all segments and the seal is intact, the log must serve all entries or refuse to open. Any damage to an index is
 /// harmless.
 ///
 /// ```text
 /// | flags u8 | per change: file u8, kind of change u8, position u16, .. |
 /// ```
-/// Flags: 1 selects the log, 2 checks only the newest segments at a start, 8 cuts the power between two starts. Returns
+/// Flags: 1 selects the log, 2 checks only the newest segments at startup, 8 cuts the power between two starts. Returns
 /// whether the log opened.
 pub fn damage(input: &[u8]) -> bool {
     let mut input = Input::new(input);
@@ -180,12 +180,12 @@ fn log(purged: bool) -> Log {
     opened.writer.seal().expect("no fault is injected");
     let reader = &opened.reader;
     let entries = reader.entries(reader.first_index(), u64::MAX, usize::MAX).expect("it is sound");
-    let end = opened.writer.fold.state.default_partition().next_offset;
+    let end = opened.writer.checkpoint.state.default_partition().next_offset;
     let records = reader.values(0, reader.first_offset_kept(0), end, usize::MAX, usize::MAX).expect("it is sound");
     let store = opened.writer.active.store_path.file_name().expect("a file").to_string_lossy().into_owned();
     let table = reader.segments.table();
     let before = reader.segments.checkpoint(&table, table.segments.len() - 1).expect("it is sound");
-    let (seal, _) = table.active.scan(&before).expect("it can be read").last_batch.expect("the seal");
+    let seal = table.active.scan(&before).expect("it can be read").last_batch.expect("the seal").position;
     assert!(reader.segments() > 3 && records.len() > 10);
     disk.sync_dir(&dir()).expect("no fault is injected");
     Log { files: files(&disk), entries, records, seal: (store, seal as usize) }

@@ -16,8 +16,10 @@ use bytes::Bytes;
 /// ```
 pub fn format(input: &[u8]) {
     let mut input = Input::new(input);
-    let (salt, position) = (input.u64(), input.u64());
-    let (cut, bit) = (input.u16().into(), input.u16().into());
+    let salt = input.u64();
+    let position = input.u64();
+    let cut = input.u16().into();
+    let bit = input.u16().into();
     let bytes = input.rest();
     as_they_are(bytes, salt, position);
 

@@ -70,7 +70,8 @@ pub fn checkpoint(input: &[u8]) {
         let before = checkpoint.clone();
         match checkpoint.apply(&entry) {
             Ok(_) => {
-                let (was, is) = (&before.state, &checkpoint.state);
+                let was = &before.state;
+                let is = &checkpoint.state;
                 let placement = was.decide(&entry).expect("it was applied").placement;
                 assert_eq!(is.appended_records, was.appended_records + u64::from(placement.count));
                 assert!(is.time_ms >= was.time_ms.max(entry.time_ms) && is.level >= was.level);
@@ -83,7 +84,7 @@ pub fn checkpoint(input: &[u8]) {
                     assert!(is.1.fence.token >= was.1.fence.token);
                 }
                 if is.level > FeatureLevel::SUPPORTED {
-                    // No node goes on from here, because this version is too old.
+                    // No node continues from here, because this version is too old.
                     return;
                 }
                 round_trip(&checkpoint, &mut input);

@@ -95,7 +95,7 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
     };
     let before = read_all(&opened, whole);
     if whole {
-        // A start repairs only damaged states.
+        // Recovery repairs only damaged states.
         let rewritten = opened.recovered.rewritten_states.iter().map(|(path, _)| path);
         assert!(report.damaged_files.iter().map(|(path, _)| path).eq(rewritten), "{report:?}");
         assert!(report.damage.is_empty(), "opened, and damaged: {report:?}");
@@ -166,16 +166,17 @@ fn next_entry(opened: &Opened) -> Entry {
     Entry { id, kind: Kind::Records, time_ms: 0, payload }
 }
 
-/// `whole` means that the start checked all segments, so no read may find damage.
+/// `whole` means that recovery checked all segments, so no read may find damage.
 fn read_all(opened: &Opened, whole: bool) -> Contents {
     let Opened { writer, reader, recovered } = opened;
-    let fold: &Checkpoint = &writer.fold;
+    let checkpoint: &Checkpoint = &writer.checkpoint;
     let tolerate = |error: ReadError| match error {
         ReadError::Damaged(_) if !whole => (),
         other => panic!("{other}"),
     };
-    let (first_index, next_index) = (reader.first_index(), reader.next_index());
-    assert_eq!((next_index, recovered.last), (fold.next_index(), fold.last));
+    let first_index = reader.first_index();
+    let next_index = reader.next_index();
+    assert_eq!((next_index, recovered.last), (checkpoint.next_index(), checkpoint.last));
     let entry = |index| match reader.entries(index, index + 1, 1) {
         Ok(entries) => {
             assert_eq!((entries.len(), entries[0].id.index), (1, index));
@@ -189,7 +190,8 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
     let entries: Vec<_> = if whole {
         let all = reader.entries(first_index, next_index, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, next_index - first_index);
-        let (some, last) = (all.len() / 2, all.len().saturating_sub(1));
+        let some = all.len() / 2;
+        let last = all.len().saturating_sub(1);
         for at in [0, some, last].into_iter().filter(|at| *at < all.len()) {
             assert_eq!(entry(first_index + at as u64).as_ref(), Some(&all[at]));
         }
@@ -197,11 +199,12 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
     } else {
         (first_index..next_index).map(entry).collect()
     };
-    let (first_offset, end_offset) = (reader.first_offset_kept(0), fold.state.default_partition().next_offset);
+    let first_offset = reader.first_offset_kept(0);
+    let end_offset = checkpoint.state.default_partition().next_offset;
     // A mirror can skip offsets before the trim point.
-    let appended = fold.state.appended_records.saturating_sub(reader.first_checkpoint().state.appended_records);
+    let appended = checkpoint.state.appended_records.saturating_sub(reader.first_checkpoint().state.appended_records);
     let has_gap = end_offset.saturating_sub(first_offset) > appended;
-    let first_offset = if has_gap { fold.state.default_partition().first_offset } else { first_offset };
+    let first_offset = if has_gap { checkpoint.state.default_partition().first_offset } else { first_offset };
     let record = |offset| match reader.values(0, offset, end_offset, 1, usize::MAX) {
         Ok(records) => {
             assert!(!whole || records.len() == 1, "record {offset} of {first_offset}..{end_offset}");
@@ -215,11 +218,12 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
     let records: Vec<_> = if whole {
         let all = reader.values(0, first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, end_offset - first_offset);
-        let (some, last) = (all.len() / 2, all.len().saturating_sub(1));
+        let some = all.len() / 2;
+        let last = all.len().saturating_sub(1);
         for at in [0, some, last].into_iter().filter(|at| *at < all.len()) {
             assert_eq!(record(first_offset + at as u64).as_ref(), Some(&all[at]));
         }
-        for time_ms in [0, 1, fold.state.time_ms / 2, fold.state.time_ms, u64::MAX] {
+        for time_ms in [0, 1, checkpoint.state.time_ms / 2, checkpoint.state.time_ms, u64::MAX] {
             let wanted = all.iter().find(|record| record.append_time_ms >= time_ms).map(|record| record.offset);
             let found = reader.offset_at(0, first_offset..end_offset, time_ms).expect("all was checked");
             assert_eq!(found, wanted.unwrap_or(end_offset), "the first record at or after {time_ms}");

@@ -29,8 +29,8 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     samples.extend(payloads.iter().map(|payload| ("payloads", payload.to_vec())));
     samples.extend(headers().into_iter().map(|header| ("format", header)));
     samples.push(("checkpoint", sized(&[], &Checkpoint::default().encode())));
-    samples.push(("checkpoint", sized(&[], &folded(&payloads).encode())));
-    samples.extend(scripts(&folded(&payloads)).into_iter().map(|script| ("store", script)));
+    samples.push(("checkpoint", sized(&[], &checkpoint_after(&payloads).encode())));
+    samples.extend(scripts(&checkpoint_after(&payloads)).into_iter().map(|script| ("store", script)));
     samples.extend(changes().into_iter().map(|changes| ("damage", changes)));
     samples
 }
@@ -45,15 +45,15 @@ fn batches() -> [Append; 3] {
     ]
 }
 
-fn folded(payloads: &[Bytes]) -> Checkpoint {
+fn checkpoint_after(payloads: &[Bytes]) -> Checkpoint {
     let mut checkpoint = Checkpoint::default();
-    let mut fold = |kind, payload: &Bytes| {
+    let mut apply = |kind, payload: &Bytes| {
         let id = EntryId { term: 1, index: checkpoint.next_index() };
         checkpoint.apply(&Entry { id, kind, time_ms: 9, payload: payload.clone().into() }).expect("written just now");
     };
-    fold(Kind::Membership, &"members".into());
+    apply(Kind::Membership, &"members".into());
     for payload in payloads {
-        fold(if Append::inspect(payload).is_ok() { Kind::Records } else { Kind::Command }, payload);
+        apply(if Append::inspect(payload).is_ok() { Kind::Records } else { Kind::Command }, payload);
     }
     checkpoint
 }

@@ -31,7 +31,7 @@ const FAR: u64 = NUMBER_MAX - (1 << 20);
 /// ```text
 /// | flags u8 | flag 1: length u16, first checkpoint | flag 4: length u16, body of the file `start` | operations |
 /// ```
-/// Flag 2 checks only the newest segments at a start. Flag 8 cuts the power between two starts.
+/// Flag 2 checks only the newest segments at startup. Flag 8 cuts the power between two starts.
 pub fn store(input: &[u8]) -> bool {
     let mut input = Input::new(input);
     let flags = input.u8();
@@ -39,14 +39,14 @@ pub fn store(input: &[u8]) -> bool {
     if flags & 1 != 0 {
         let length = input.u16().into();
         let checkpoint = Checkpoint::decode_unchecked(input.take(length)).ok();
-        script.fold = checkpoint.filter(|read| super::largest_number(read) < FAR).unwrap_or_default();
+        script.checkpoint = checkpoint.filter(|read| super::largest_number(read) < FAR).unwrap_or_default();
     }
-    let first_index = script.fold.next_index();
+    let first_index = script.checkpoint.next_index();
     let start = if flags & 4 != 0 {
         let length = input.u16().into();
         Some(input.take(length).to_vec())
     } else {
-        (first_index > 0).then(|| [&[0], &script.fold.encode()[..]].concat())
+        (first_index > 0).then(|| [&[0], &script.checkpoint.encode()[..]].concat())
     };
     script.open_segment(first_index, true);
     while !input.is_empty() && script.bytes < BYTES_MAX {
@@ -70,7 +70,8 @@ pub fn store(input: &[u8]) -> bool {
 
 /// The bytes of a file that [`atomic_file::replace`] wrote.
 fn atomic_file_bytes(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
-    let (disk, path) = (SimDisk::new(0), Path::new("/file"));
+    let disk = SimDisk::new(0);
+    let path = Path::new("/file");
     atomic_file::replace(&disk as &dyn Disk, path, magic, body).expect("no fault is injected");
     disk.cached_bytes(path).expect("it was just written")
 }
@@ -79,8 +80,8 @@ fn atomic_file_bytes(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
 struct Script {
     segments: Vec<SegmentFiles>,
     bytes: usize,
-    /// The fold after the valid entries.
-    fold: Checkpoint,
+    /// The state after the valid entries.
+    checkpoint: Checkpoint,
     batch: u64,
 }
 
@@ -96,7 +97,7 @@ impl Script {
         self.segments.push(SegmentFiles {
             first_index,
             store,
-            state: with_state.then(|| state_body(&self.fold, None)),
+            state: with_state.then(|| state_body(&self.checkpoint, None)),
         });
     }
 
@@ -117,7 +118,7 @@ impl Script {
             }
             1 => self.put(&vec![0; usize::from(input.u8()) * 8]),
             2 if self.segments.len() < SEGMENTS_MAX => {
-                let first_index = input.nudged(self.fold.next_index());
+                let first_index = input.nudged(self.checkpoint.next_index());
                 self.open_segment(first_index, input.u8().is_multiple_of(4));
             }
             3..=8 => self.batch(input),
@@ -127,13 +128,14 @@ impl Script {
 
     fn batch(&mut self, input: &mut Input<'_>) {
         let number = input.nudged(self.batch.wrapping_add(1));
-        let (is_committed, last) = (input.u8() > 127, self.fold.last.map_or(0, |last| last.index));
-        let committed = Some(input.nudged(last) % u64::MAX).filter(|_| is_committed && self.fold.last.is_some());
+        let is_committed = input.u8() > 127;
+        let last = self.checkpoint.last.map_or(0, |last| last.index);
+        let committed = Some(input.nudged(last) % u64::MAX).filter(|_| is_committed && self.checkpoint.last.is_some());
         let header = BatchHeader {
             length: input.u8().into(),
             number,
             committed,
-            first_index: input.nudged(self.fold.next_index()),
+            first_index: input.nudged(self.checkpoint.next_index()),
             count: u32::from(input.u8() % 8),
         };
         self.put(&header.encode(SALT, self.position()));
@@ -144,17 +146,17 @@ impl Script {
         let entry = Entry {
             kind: input.kind(),
             id: EntryId {
-                term: input.nudged(self.fold.last.map_or(1, |last| last.term)),
-                index: input.nudged(self.fold.next_index()),
+                term: input.nudged(self.checkpoint.last.map_or(1, |last| last.term)),
+                index: input.nudged(self.checkpoint.next_index()),
             },
-            time_ms: input.nudged(self.fold.state.time_ms.max(1)),
+            time_ms: input.nudged(self.checkpoint.state.time_ms.max(1)),
             payload: Default::default(),
         };
         let payload = payload(entry.kind, input).into();
         let entry = Entry { payload, ..entry };
-        let mut after = self.fold.clone();
+        let mut after = self.checkpoint.clone();
         let outcome = after.apply(&entry);
-        let placement = self.fold.state.decide(&entry).map_or(Placement::NONE, |step| step.placement);
+        let placement = self.checkpoint.state.decide(&entry).map_or(Placement::NONE, |step| step.placement);
         let header = FrameHeader {
             kind: entry.kind,
             payload_length: entry.payload.len() as u32,
@@ -172,12 +174,12 @@ impl Script {
         self.put(&header.encode(SALT, position));
         self.put(&entry.payload);
         self.put(&vec![0; padded(entry.payload.len()) - entry.payload.len()]);
-        let right = entry.id.index == self.fold.next_index()
-            && entry.id.term >= self.fold.last.map_or(0, |last| last.term)
+        let right = entry.id.index == self.checkpoint.next_index()
+            && entry.id.term >= self.checkpoint.last.map_or(0, |last| last.term)
             && (header.placement, header.time_ms) == (placement, after.state.time_ms)
             && header.batch == self.batch;
         if right && outcome.is_ok() {
-            self.fold = after;
+            self.checkpoint = after;
         }
     }
 }
@@ -195,7 +197,8 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
             return payload;
         }
     }
-    let (id, same) = (u32::from(flags >> 6), TopicChange::default());
+    let id = u32::from(flags >> 6);
+    let same = TopicChange::default();
     match kind {
         Kind::Blank => Bytes::new(),
         Kind::Membership => Bytes::copy_from_slice(&flags.to_le_bytes()),

@@ -34,7 +34,9 @@ fn the_kept_inputs_still_pass() {
         let file = format!("{}/../fuzz/corpus/{target}.base64", env!("CARGO_MANIFEST_DIR"));
         let corpus = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
         assert!(!corpus.is_empty(), "{file} is empty");
-        corpus.lines().for_each(|line| run(target, &BASE64_STANDARD.decode(line).unwrap()));
+        for line in corpus.lines() {
+            run(target, &BASE64_STANDARD.decode(line).unwrap());
+        }
     }
 }
 

@@ -32,7 +32,9 @@ pub(crate) fn encode(table: &OffsetTable, first_index: u64, checkpoint: &[u8]) -
     out.put_u64_le(first_index);
     out.put_u64_le(table.recent_from_index());
     out.put_u32_le(crc32c(checkpoint));
-    partitions.iter().step_by(BLOCK_ROWS).for_each(|first| out.put_u32_le(first.id));
+    for first in partitions.iter().step_by(BLOCK_ROWS) {
+        out.put_u32_le(first.id);
+    }
     let directory_crc = crc32c(&out);
     out.put_u32_le(directory_crc);
 
@@ -93,8 +95,12 @@ impl Directory {
         let rows = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
         let (covered, crc) = bytes.get(..directory_bytes(rows))?.split_last_chunk()?;
         let crc = u32::from_le_bytes(*crc);
+        if rows == 0 || crc != crc32c(covered) {
+            return None;
+        }
+
         let mut fields = &covered[size_of::<u32>()..];
-        (rows > 0 && crc == crc32c(covered)).then(|| Directory {
+        Some(Directory {
             rows,
             next_id: fields.get_u32_le(),
             first_index: fields.get_u64_le(),
@@ -131,8 +137,8 @@ impl Directory {
     /// `block` is the one that [`Directory::block_of`] names.
     pub fn end(&self, block: &Block, partition: PartitionId) -> End {
         let (rows, _) = block.0.as_chunks::<ROW_BYTES>();
-        let Ok(at) = rows.binary_search_by_key(&partition, |row| u32::from_le_bytes([row[0], row[1], row[2], row[3]]))
-        else {
+        let partition_of = |row: &[u8; ROW_BYTES]| u32::from_le_bytes([row[0], row[1], row[2], row[3]]);
+        let Ok(at) = rows.binary_search_by_key(&partition, partition_of) else {
             return End::absent(partition, self.next_id);
         };
         let mut fields = &rows[at][size_of::<PartitionId>()..];

@@ -6,14 +6,15 @@ use crate::state::topics::Topics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The end of a partition before a segment. The first three numbers only grow from segment to segment: they are 0 before
-/// the partition is created, and the largest possible ones after it is deleted.
+/// The end of a partition before a segment. The first three numbers only grow from segment to segment: they are 0
+/// before the partition is created, and the largest possible ones after it is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct End {
     pub next_offset: u64,
     pub appended_bytes: u64,
     pub timestamp_ms_max: u64,
-    /// The largest timestamp in the entries from `recent_from_index` on, which are usually those of the preceding segment.
+    /// The largest timestamp in the entries from `recent_from_index` on, which are usually those of the preceding
+    /// segment.
     pub recent_timestamp_ms_max: u64,
     pub recent_from_index: u64,
 }
@@ -38,8 +39,8 @@ impl End {
     }
 }
 
-/// The largest timestamp of each partition in one segment. This is not a part of the fold, because nodes begin their
-/// segments at different entries.
+/// The largest timestamp of each partition in one segment. This is not part of the replicated state, because nodes
+/// begin their segments at different entries.
 #[derive(Debug, Clone)]
 pub(crate) struct Timestamps {
     first_index: u64,

@@ -12,7 +12,7 @@ fn damaged_from_path(dir: &Path) -> PathBuf {
     dir.join("damaged_from")
 }
 
-/// `None` if the file does not exist. If it cannot be read, the result is 0, so that the start checks the whole log.
+/// `None` if the file does not exist. If it cannot be read, the result is 0, so that recovery checks the whole log.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Option<u64> {
     let body = atomic_file::read(disk, &damaged_from_path(dir), MAGIC).transpose()?;
     Some(body.ok().and_then(|body| Some(u64::from_le_bytes(body.try_into().ok()?))).unwrap_or_default())

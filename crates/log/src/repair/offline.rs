@@ -40,13 +40,15 @@ pub struct RepairPlan {
 /// [`OpenError::BadCopy`] if a copy differs from the entry that the store contained. Otherwise as [`crate::diagnose`].
 pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -> Result<(), OpenError> {
     let mut survey = DamageSurvey::take(disk, dir, config)?;
-    if survey.end_unknown && !(survey.end_lost && plan.end_lost && plan.end.is_some()) {
+    let accepts_lost_end = survey.end_lost && plan.end_lost && plan.end.is_some();
+    if survey.end_unknown && !accepts_lost_end {
         // The store may have been readable when the missing entries were determined. A repair now would cut off the
         // entries that cannot be read.
         let first_index = survey.segments.last().map_or(0, |newest| newest.first_index);
         let error = io::Error::other("the end of the log is unreadable");
         return Err(OpenError::Io { what: "read", path: path(dir, first_index, "store"), error });
     }
+
     let write_start = |start: Start| {
         let path = start_path(dir);
         start.write(disk, dir).map_err(|error| OpenError::Io { what: "write", path, error })
@@ -54,8 +56,7 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
     if let Some(index) = plan.end {
         cut_end(disk, dir, &mut survey, index)?;
     }
-    // The fold after the previous segment, if it is known.
-    let mut fold_after: Option<Checkpoint> = None;
+
     let start = plan.start.as_ref().filter(|start| start.next_index() > survey.segments[0].first_index);
     let first = start.map_or(0, Checkpoint::next_index);
     if let Some(start) = start
@@ -63,20 +64,25 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
     {
         return write_start(Start { before: start.clone(), installing: true });
     }
+
+    // The state after the previous segment, if it is known.
+    let mut state_after: Option<Checkpoint> = None;
     for (at, segment) in survey.segments.iter().enumerate() {
         let end = survey.end_of(at);
         if start.is_some() && end <= first {
             continue;
         }
+
         let new_start = start.filter(|start| start.next_index() >= segment.first_index);
         let sound = segment.header.filter(|_| segment.is_sound() && segment.sound_end() >= end && new_start.is_none());
         let state_follows = survey.segments.get(at + 1).is_some_and(|next| next.state.is_some());
         if sound.is_some() && !segment.state_damaged && state_follows {
-            fold_after = None;
+            state_after = None;
             continue;
         }
+
         let state = survey.state(disk, dir, at)?;
-        let Some(before) = new_start.or(state.as_ref()).or(fold_after.as_ref()) else {
+        let Some(before) = new_start.or(state.as_ref()).or(state_after.as_ref()) else {
             // The state is missing, and the previous segment, from which it is computed, is not complete yet. Later
             // segments must not wait for it: the copies may come only after the end is cut.
             continue;
@@ -84,10 +90,13 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
         if segment.state_damaged && new_start.is_none() {
             write_state(disk, dir, before)?;
         }
-        fold_after = match sound {
+
+        state_after = match sound {
             None => {
                 let next_state = survey.state(disk, dir, at + 1)?;
-                let (copies, state, next_state) = (&plan.copies, state.as_ref(), next_state.as_ref());
+                let copies = &plan.copies;
+                let state = state.as_ref();
+                let next_state = next_state.as_ref();
                 SegmentRepair { disk, dir, config, copies, segment, end, state, next_state }.repair(before)?
             }
             Some(header) if !state_follows => {
@@ -96,7 +105,9 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
             }
             Some(_) => None,
         };
-        if let Some(new_start) = new_start.filter(|_| fold_after.is_some()) {
+        if let Some(new_start) = new_start
+            && state_after.is_some()
+        {
             write_start(Start { before: new_start.clone(), installing: false })?;
         }
     }
@@ -121,7 +132,7 @@ struct SegmentRepair<'a> {
 }
 
 impl SegmentRepair<'_> {
-    /// Returns the fold after the last entry if the segment is complete now.
+    /// Returns the state after the last entry if the segment is complete now.
     fn repair(&self, before: &Checkpoint) -> Result<Option<Checkpoint>, OpenError> {
         let SegmentRepair { segment, end, .. } = *self;
         let (salvage, _) = segment.salvage(self.disk, self.dir)?;
@@ -129,29 +140,30 @@ impl SegmentRepair<'_> {
         let salvaged_end = salvage.frames.range(first..end).next_back().map_or(first, |(last, _)| last + 1);
         // A segment that now starts later gets a new store with a new header.
         let old_header = segment.header.filter(|_| first == segment.first_index);
-        let mut fold = before.clone();
+
+        let mut checkpoint = before.clone();
         if salvaged_end > first {
             let have = |index: u64| salvage.frames.contains_key(&index) || self.copies.contains_key(&index);
             if !(first..salvaged_end).all(have) {
                 return Ok(None);
             }
-            fold = self.write(&fold, old_header, &salvage, salvaged_end)?;
+            checkpoint = self.write(&checkpoint, old_header, &salvage, salvaged_end)?;
         }
+
         // Missing entries at the end go into a new store, because there can be more of them than one store should
         // contain.
-        let copied = self
-            .copies
-            .range(salvaged_end..end)
-            .zip(salvaged_end..)
-            .take_while(|((index, _), wanted)| **index == *wanted);
-        let to = salvaged_end + copied.count() as u64;
+        let mut to = salvaged_end;
+        while to < end && self.copies.contains_key(&to) {
+            to += 1;
+        }
         let all_lost = salvaged_end == first;
-        if to > salvaged_end || all_lost && to == end {
+        if to > salvaged_end || (all_lost && to == end) {
             let no_salvage = Salvage { number: salvage.number, ..Salvage::default() };
             let header = old_header.filter(|_| all_lost);
-            fold = self.write(&fold, header, if all_lost { &salvage } else { &no_salvage }, to)?;
+            let remains = if all_lost { &salvage } else { &no_salvage };
+            checkpoint = self.write(&checkpoint, header, remains, to)?;
         }
-        Ok((to == end).then_some(fold))
+        Ok((to == end).then_some(checkpoint))
     }
 
     /// Writes the store that follows `before` and contains the entries before `to`. Also writes its state if necessary.
@@ -167,8 +179,9 @@ impl SegmentRepair<'_> {
         let new = StoreHeader { first_index, salt: config.salt, owner: config.owner };
         let after = next_state.filter(|_| to == end);
         let header = header.unwrap_or(new);
-        let new_store =
-            StoreRewrite { header, before, salvage, copies, indexes: first_index..to, after }.write(disk, dir)?;
+        let rewrite = StoreRewrite { header, before, salvage, copies, indexes: first_index..to, after };
+        let new_store = rewrite.write(disk, dir)?;
+
         let io = |error| OpenError::Io { what: "replace", path: path(dir, first_index, "store"), error };
         new_store.replace(disk).map_err(io)?;
         if first_index != segment.first_index || state != Some(before) {
@@ -182,10 +195,12 @@ impl SegmentRepair<'_> {
 fn cut_end(disk: &dyn Disk, dir: &Path, survey: &mut DamageSurvey, index: u64) -> Result<(), OpenError> {
     let io = |error| OpenError::Io { what: "remove the file `synced_to` in", path: dir.to_owned(), error };
     synced_to::clear(disk, dir).map_err(io)?;
+
     let kept = survey.segments.partition_point(|segment| segment.first_index < index).max(1);
     let closed = survey.segments[kept - 1..].iter().map(|segment| segment.first_index);
     let io = |error| OpenError::Io { what: "reopen a segment in", path: dir.to_owned(), error };
     files::unmark_closed(disk, dir, closed).map_err(io)?;
+
     while survey.segments.len() > kept {
         let segment = survey.segments.pop().expect("there is more than one");
         for extension in ["state", "index", "store"] {
@@ -194,6 +209,7 @@ fn cut_end(disk: &dyn Disk, dir: &Path, survey: &mut DamageSurvey, index: u64) -
             gone.map_err(|error| OpenError::Io { what: "remove", path: file, error })?;
         }
     }
+
     survey.end = index;
     let newest = survey.segments.last_mut().expect("the first one stays");
     // This makes `repair` write the store again, without the removed entries.

@@ -92,15 +92,17 @@ impl SegmentRepairer {
         let segments = &self.reader.segments;
         let table = segments.table();
         let Some(at) = table.find(index) else { return Ok(Examined::Gone) };
-        let (segment, end) = (table.segments[at], table.end_of(at));
+        let segment = table.segments[at];
+        let end = table.end_of(at);
         let complete =
             || Examined::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None }));
-        if (segment.first_index, end) == (index, index) {
+        if segment.first_index == index && end == index {
             return Ok(complete());
         }
         if at + 1 == table.segments.len() {
             return Ok(if index < end { Examined::Open } else { Examined::Gone });
         }
+
         let before = match segments.checkpoint(&table, at) {
             Ok(before) => before,
             Err(ReadError::Purged { .. }) => return Ok(Examined::Gone),
@@ -112,6 +114,7 @@ impl SegmentRepairer {
                 }
             },
         };
+
         let (mut survey, _) = SegmentSurvey::take(&*self.disk, &self.dir, segment.first_index)?;
         survey.state_damaged = self.state(segment.first_index).as_ref() != Some(&before);
         survey.state = Some(StateSummary::of(&before));
@@ -119,6 +122,7 @@ impl SegmentRepairer {
         if survey.is_sound() && survey.sound_end() >= end && !survey.state_damaged {
             return Ok(complete());
         }
+
         let last = self.state(end).and_then(|state| state.last);
         let repairer = self.clone();
         Ok(Examined::Damaged(Box::new(DamagedSegment { repairer, segment, before, end, last, survey })))
@@ -190,6 +194,7 @@ impl Writer {
     pub fn close(&mut self, index: u64) -> Result<(), WriteError> {
         self.check()?;
         assert!(!self.dirty, "closed before the batch was synced");
+
         let active = &self.active;
         if !(active.first_index..active.next_index()).contains(&index) {
             return Ok(());
@@ -209,25 +214,35 @@ impl Writer {
         let table = segments.table();
         let Some(at) = table.position(segment).filter(|at| table.end_of(*at) == *end) else { return Ok(false) };
         if segment.first_index == *end {
-            return self.guard(Writer::repair_empty_segment).map(|()| true);
+            self.guard(Writer::repair_empty_segment)?;
+            return Ok(true);
         }
+
         self.guard(|writer| {
-            let (disk, dir) = (&*writer.disk, &writer.dir);
+            let disk = &*writer.disk;
+            let dir = &writer.dir;
             let store = path(dir, segment.first_index, "store");
             let _files = segments.lock_files();
             let SegmentInfo { mut salt, mut bytes, .. } = *segment;
             if let Some(new_store) = new_store {
+                let new_end = new_store.after.next_index();
+                assert!(new_end == *end, "the repaired segment ends at index {new_end}, the damaged one at {end}");
+
                 new_store.replace(disk).map_err(io_at("replace", &store))?;
-                (salt, bytes) = (new_store.salt, new_store.bytes);
+                salt = new_store.salt;
+                bytes = new_store.bytes;
                 let entries = (end - segment.first_index) as u32;
-                let new = Segment::open(disk, dir, segment.first_index, salt, entries);
-                new.map_err(io_at("reopen", &store))?.correct_rows(&new_store.rows);
+                let reopened =
+                    Segment::open(disk, dir, segment.first_index, salt, entries).map_err(io_at("reopen", &store))?;
+                reopened.correct_rows(&new_store.rows);
             }
             if let Some(state) = lost_state {
                 write_state(disk, dir, state).map_err(io_at("write the state of", &store))?;
             }
+
             segments.change(|table| {
-                (table.segments[at].salt, table.segments[at].bytes) = (salt, bytes);
+                table.segments[at].salt = salt;
+                table.segments[at].bytes = bytes;
                 // The next read opens the new files.
                 table.renew(at);
             });
@@ -237,18 +252,20 @@ impl Writer {
 
     /// Writes the header and the state of the active segment again, if they are damaged. The segment has no entry.
     fn repair_empty_segment(&mut self) -> Result<(), WriteError> {
-        let Segment { first_index, salt, file, store_path, .. } = &*self.active;
-        let (disk, first_index, salt) = (&*self.disk, *first_index, *salt);
+        let Segment { first_index, salt, ref file, ref store_path, .. } = *self.active;
+        let disk = &*self.disk;
         self.segments.finish_state()?;
         self.check_store_is_in_place()?;
+
         if !read_store_header(disk, store_path, first_index).is_ok_and(|header| header.salt == salt) {
             let header = StoreHeader { first_index, salt, owner: self.config.owner };
             let written = file.write_all_at(&header.encode(), 0).and_then(|()| file.sync_data());
             written.map_err(io_at("write the header of", store_path))?;
             tracing::info!(store = %store_path.display(), "repaired the header of an empty segment");
         }
+
         if !read_state(disk, &self.dir, first_index).is_ok_and(|state| state.is_some()) {
-            write_state(disk, &self.dir, &self.fold).map_err(io_at("write the state of", store_path))?;
+            write_state(disk, &self.dir, &self.checkpoint).map_err(io_at("write the state of", store_path))?;
             tracing::info!(store = %store_path.display(), "repaired the state of an empty segment");
         }
         Ok(())

@@ -46,7 +46,7 @@ pub(crate) struct NewStore {
 
 impl StoreRewrite<'_> {
     /// Writes and syncs the new store. Compares each entry with the sound frame headers of the old store, and the final
-    /// fold with `after`. So the new store contains the same entries as the old one did.
+    /// state with `after`. So the new store contains the same entries as the old one did.
     ///
     /// # Errors
     /// [`OpenError::BadCopy`] if a copy is missing or differs from the original entry. After an error, only a temporary
@@ -58,6 +58,7 @@ impl StoreRewrite<'_> {
         let file = create(disk, &temporary).map_err(|error| io("create", error))?;
         let (after, rows) = self.write_to(&*file, &store)?;
         file.sync_data().map_err(|error| io("sync", error))?;
+
         if self.after.is_some_and(|wanted| *wanted != after) {
             return Err(bad_copy(&store, self.indexes.clone(), "they do not match the state of the next segment"));
         }
@@ -68,7 +69,8 @@ impl StoreRewrite<'_> {
     fn write_to(&self, file: &dyn File, store: &Path) -> Result<(Checkpoint, Vec<Row>), OpenError> {
         let io = |error| OpenError::Io { what: "write", path: store.to_owned(), error };
         file.write_all_at(&self.header.encode(), 0).map_err(io)?;
-        let mut fold = self.before.clone();
+
+        let mut checkpoint = self.before.clone();
         let mut all_rows = Vec::new();
         let mut place = Place {
             salt: self.header.salt,
@@ -78,6 +80,7 @@ impl StoreRewrite<'_> {
             number: self.salvage.number + 1,
             committed: self.salvage.committed,
         };
+
         let mut index = self.indexes.start;
         while index < self.indexes.end {
             let mut entries = Vec::new();
@@ -89,20 +92,23 @@ impl StoreRewrite<'_> {
                 entries.push(entry);
                 index += 1;
             }
+
             let first = entries.first().map_or(index, |entry| entry.id.index);
-            let mut fold_before = fold.clone();
+            let mut before_batch = checkpoint.clone();
             let bad = |_| bad_copy(store, first..index, "they do not follow the entries before them");
-            let Encoded { parts, length, rows } = encode::batch(&place, &mut fold, &entries).map_err(bad)?;
+            let Encoded { parts, length, rows } = encode::batch(&place, &mut checkpoint, &entries).map_err(bad)?;
             all_rows.extend(rows);
-            self.check(&mut fold_before, &entries, store)?;
+            self.check(&mut before_batch, &entries, store)?;
+
             file.write_all_parts_at(&parts, place.position).map_err(io)?;
             place.position += length as u64;
             place.number += 1;
         }
+
         // This seal makes damage in the last batch detectable.
-        let seal = encode::batch(&place, &mut fold, &[]).expect("an empty batch always fits");
+        let seal = encode::batch(&place, &mut checkpoint, &[]).expect("an empty batch always fits");
         file.write_all_parts_at(&seal.parts, place.position).map_err(io)?;
-        Ok((fold, all_rows))
+        Ok((checkpoint, all_rows))
     }
 
     fn entry(&self, index: u64) -> Option<Entry> {
@@ -111,11 +117,13 @@ impl StoreRewrite<'_> {
     }
 
     /// Compares the entries with the sound frame headers of the old store.
-    fn check(&self, fold: &mut Checkpoint, entries: &[Entry], store: &Path) -> Result<(), OpenError> {
+    fn check(&self, checkpoint: &mut Checkpoint, entries: &[Entry], store: &Path) -> Result<(), OpenError> {
         for entry in entries {
             let index = entry.id.index;
-            let step =
-                fold.state.decide(entry).map_err(|_| bad_copy(store, index..index + 1, "the copy does not decode"))?;
+            let step = checkpoint
+                .state
+                .decide(entry)
+                .map_err(|_| bad_copy(store, index..index + 1, "the copy does not decode"))?;
             let same = self.salvage.header(index).is_none_or(|header| {
                 header.id == entry.id
                     && header.kind == entry.kind
@@ -123,7 +131,7 @@ impl StoreRewrite<'_> {
                     && header.placement == step.placement
                     && header.time_ms == step.time_ms
             });
-            fold.apply_step(entry, step);
+            checkpoint.apply_step(entry, step);
             if !same {
                 return Err(bad_copy(store, index..index + 1, "the copy differs from the header of the lost entry"));
             }

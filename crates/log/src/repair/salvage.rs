@@ -30,8 +30,12 @@ impl Salvage {
     /// Searches the `bytes` of a store whose first entry has the index `first_index`.
     pub fn of(bytes: &Bytes, salt: u64, first_index: u64) -> Salvage {
         let mut salvage = Salvage::default();
-        let (mut position, mut next_index, mut term) = (STORE_HEADER_BYTES, first_index, 0);
-        let (mut skipped, mut batch_open) = (false, 0);
+        let mut position = STORE_HEADER_BYTES;
+        let mut next_index = first_index;
+        let mut term = 0;
+        let mut skipped = false;
+        let mut batch_open = 0;
+
         while position + BATCH_HEADER_BYTES as u64 <= bytes.len() as u64 {
             let rest = bytes.slice(position as usize..);
             if let Some(batch) = BatchHeader::decode(&rest, salt, position)
@@ -39,12 +43,15 @@ impl Salvage {
                 && batch.first_index >= next_index
             {
                 salvage.broken |= skipped;
-                (salvage.number, batch_open, skipped) = (batch.number, batch.number, false);
+                salvage.number = batch.number;
+                batch_open = batch.number;
+                skipped = false;
                 salvage.committed = salvage.committed.max(batch.committed);
                 salvage.newest_batch = Some(batch.first_index);
                 position += BATCH_HEADER_BYTES as u64;
                 continue;
             }
+
             let Some(header) = FrameHeader::decode(&rest, salt, position)
                 .filter(|it| it.batch >= salvage.number && it.id.index >= next_index && it.id.term >= term)
             else {
@@ -52,9 +59,13 @@ impl Salvage {
                 position += 8;
                 continue;
             };
+
             salvage.broken |= skipped || header.batch != batch_open;
             skipped = false;
-            (next_index, term, salvage.number) = (header.id.index + 1, header.id.term, header.batch);
+            next_index = header.id.index + 1;
+            term = header.id.term;
+            salvage.number = header.batch;
+
             match Frame::decode(&rest, salt, position) {
                 Ok(frame) => {
                     position += header.frame_length() as u64;
@@ -114,6 +125,7 @@ impl SalvageSummary {
                 membership = Some(&frame.payload);
             }
         }
+
         SalvageSummary {
             runs,
             payload_lost: salvage.headers.values().map(|header| header.id).collect(),

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{File, OpenMode};
 use std::sync::Arc;
 
-/// The scrub checks so many seals at the end of a segment.
+/// The scrub checks this many seals at the end of a segment.
 const SEALS_MAX: usize = 1024;
 
 /// One pass over the log.
@@ -64,12 +64,14 @@ impl Scrub {
                 let at = table.segments.partition_point(|segment| segment.first_index < self.next_index);
                 let Some(segment) = table.segments.get(at) else { return Scrubbed::End };
                 self.next_index = segment.first_index + 1;
-                match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), at + 1 < table.segments.len()) {
+                let is_closed = at + 1 < table.segments.len();
+                match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), is_closed) {
                     Some(current) => current,
                     None => return self.unsound(segment, None),
                 }
             }
         };
+
         match current.step(bytes_max) {
             Ok(bytes) => {
                 if current.next_index < current.end {
@@ -77,7 +79,10 @@ impl Scrub {
                 }
                 Scrubbed::Sound { bytes }
             }
-            Err(()) => self.unsound(&current.segment, Some(current.next_index.min(current.end.saturating_sub(1)))),
+            Err(()) => {
+                let index = current.next_index.min(current.end.saturating_sub(1));
+                self.unsound(&current.segment, Some(index))
+            }
         }
     }
 
@@ -100,14 +105,18 @@ impl SegmentScrub {
         for kind in ["store", "state"] {
             disk.forget_cached(&path(dir, segment.first_index, kind));
         }
-        // Open the file by its name, because a start would find this file. The one that the readers have open may be
+
+        // Open the file by its name, because recovery would find this file. The one that the readers have open may be
         // deleted.
         let file = disk.open(&path(dir, segment.first_index, "store"), OpenMode::Read).ok()?;
         let mut header = [0; STORE_HEADER_BYTES as usize];
         file.read_exact_at(&mut header, 0).ok()?;
         let StoreHeader { first_index, salt, .. } = StoreHeader::decode(&header)?;
-        ((first_index, salt) == (segment.first_index, segment.salt)).then_some(())?;
-        // A start reads only the newest states, so nobody else would notice that this one is damaged.
+        if first_index != segment.first_index || salt != segment.salt {
+            return None;
+        }
+
+        // Recovery reads only the newest states, so nobody else would notice that this one is damaged.
         repairer.reader.segments.wait_for_state(first_index);
         let state_bytes = check_state(&**disk, dir, first_index)?;
         Some(SegmentScrub {
@@ -136,6 +145,7 @@ impl SegmentScrub {
                 self.position += BATCH_HEADER_BYTES as u64;
                 continue;
             }
+
             match Frame::decode(&rest, self.segment.salt, self.position) {
                 Ok(Frame { header, .. }) if header.id.index == self.next_index && header.batch == self.batch => {
                     self.position += header.frame_length() as u64;
@@ -152,6 +162,7 @@ impl SegmentScrub {
                 _ => return Err(()),
             }
         }
+
         let checked = self.position - start;
         if self.next_index == self.end && self.is_closed {
             self.check_seals()?;
@@ -159,7 +170,8 @@ impl SegmentScrub {
         Ok(checked + std::mem::take(&mut self.state_bytes))
     }
 
-    /// Each start of a node adds a seal after the last entry. A start takes a damaged seal before a sound one for damage.
+    /// Each start of a node adds a seal after the last entry. Recovery takes a damaged seal before a sound one for
+    /// damage.
     fn check_seals(&self) -> Result<(), ()> {
         let bytes = self.read(self.position, SEALS_MAX * BATCH_HEADER_BYTES)?;
         let is_sound = |at: usize| {

@@ -89,10 +89,12 @@ impl SegmentSurvey {
         if first_index == 0 {
             state.get_or_insert_default();
         }
+
         let header = read_store_header(disk, &path(dir, first_index, "store"), first_index);
         let header_unreadable =
             matches!(&header, Err(OpenError::Io { error, .. }) if error.kind() != io::ErrorKind::NotFound);
         let header = header.ok();
+
         let mut survey = SegmentSurvey {
             first_index,
             header,
@@ -148,16 +150,20 @@ impl DamageSurvey {
                 what: "a snapshot is not completely installed",
             });
         }
+
         let first_index = start.as_ref().map_or(0, Start::first_index);
         let mut indexes = BTreeSet::from([first_index]);
         let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
         for name in &names {
-            match parse_name(name) {
-                Some((index, _)) if index >= first_index => drop(indexes.insert(index)),
-                _ => {}
+            if let Some((index, _)) = parse_name(name)
+                && index >= first_index
+            {
+                indexes.insert(index);
             }
         }
-        let (mut segments, mut first_state) = (Vec::new(), None);
+
+        let mut segments = Vec::new();
+        let mut first_state = None;
         for index in indexes {
             let (segment, state) = SegmentSurvey::take(disk, dir, index)?;
             if segments.is_empty() {
@@ -174,16 +180,21 @@ impl DamageSurvey {
             segments[0].state = Some(StateSummary::of(&before));
             first_state = Some(before);
         }
-        let states = segments.iter().filter_map(|segment| segment.state.as_ref());
-        let purged = states.clone().next().and_then(|state| state.last).map(|last| last.index);
-        let committed = segments.iter().map(|segment| segment.salvaged.committed).max().flatten().max(purged);
+
+        let oldest_state = segments.iter().find_map(|segment| segment.state.as_ref());
+        let purged = oldest_state.and_then(|state| state.last).map(|last| last.index);
+        let committed_in_headers = segments.iter().filter_map(|segment| segment.salvaged.committed).max();
+        let committed = committed_in_headers.max(purged);
+
         let newest = segments.last().expect("there is a first one");
         let synced_to = newest.salvaged.newest_batch.unwrap_or(newest.first_index);
         let settled_to = synced_to.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
         let end = newest.salvaged.sound_end(settled_to);
+
         let is_closed = names.iter().any(|name| parse_name(name) == Some((newest.first_index, "closed")));
         let is_short = end < synced_to::read(disk, dir) && newest.header.is_some() && !newest.salvaged.unreadable;
-        let end_lost = is_closed || is_short || newest.header.is_none() && !newest.header_unreadable;
+        let is_header_lost = newest.header.is_none() && !newest.header_unreadable;
+        let end_lost = is_closed || is_short || is_header_lost;
         // An unreadable part may contain another batch.
         let end_unknown = end_lost || newest.header.is_none() || newest.salvaged.unreadable;
         Ok(DamageSurvey { committed, end, end_unknown, end_lost, segments, first_state })
@@ -191,8 +202,10 @@ impl DamageSurvey {
 
     /// The state of the segment with the number `at`, if the survey has found it sound.
     pub fn state(&self, disk: &dyn Disk, dir: &Path, at: usize) -> Result<Option<Checkpoint>, OpenError> {
+        if at == 0 {
+            return Ok(self.first_state.clone());
+        }
         match self.segments.get(at) {
-            _ if at == 0 => Ok(self.first_state.clone()),
             Some(SegmentSurvey { state: Some(_), first_index, .. }) => {
                 read_state_again(disk, dir, *first_index).map(Some)
             }
@@ -226,8 +239,12 @@ impl DamageSurvey {
     fn membership(&self) -> Bytes {
         let mut newest = Bytes::new();
         for segment in &self.segments {
-            newest = segment.state.as_ref().map_or(newest, |state| state.membership.clone());
-            newest = segment.salvaged.membership.clone().unwrap_or(newest);
+            if let Some(state) = &segment.state {
+                newest = state.membership.clone();
+            }
+            if let Some(membership) = &segment.salvaged.membership {
+                newest = membership.clone();
+            }
         }
         newest
     }
@@ -241,6 +258,7 @@ pub(crate) fn missing_of<'a>(segments: impl Iterator<Item = (&'a SegmentSurvey, 
     for (segment, end) in segments {
         ids.extend(segment.state.iter().filter_map(|state| state.last).map(|last| (last.index, last)));
         ids.extend(segment.salvaged.payload_lost.iter().map(|id| (id.index, *id)));
+
         let mut next = segment.first_index;
         for run in segment.salvaged.runs.iter().filter(|run| run.first.index < end) {
             ids.extend([run.first, run.last].map(|id| (id.index, id)));
@@ -254,8 +272,9 @@ pub(crate) fn missing_of<'a>(segments: impl Iterator<Item = (&'a SegmentSurvey, 
         }
         log_end = end;
     }
+
     for gap in &mut missing {
-        gap.before = ids.range(..gap.from).next_back().map(|(_, id)| *id).filter(|id| id.index + 1 == gap.from);
+        gap.before = gap.from.checked_sub(1).and_then(|index| ids.get(&index)).copied();
         gap.then = ids.range(gap.to - 1..log_end.max(gap.to)).next().map(|(_, id)| *id);
     }
     missing
@@ -318,6 +337,7 @@ impl EntrySource {
         };
         let to = segment.salvaged.sound_end(from).min(to);
         let (salvage, _) = segment.salvage(&*self.disk, &self.dir)?;
+
         let mut bytes = 0;
         let mut entries = Vec::new();
         for (_, frame) in salvage.frames.range(from..to.max(from)) {

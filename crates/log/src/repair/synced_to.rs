@@ -1,10 +1,10 @@
-//! The file `synced_to`: an index before which all entries were synced. Without the file, a start cannot tell a store
+//! The file `synced_to`: an index before which all entries were synced. Without the file, recovery cannot tell a store
 //! that was cut short, or whose last batch is damaged, from a write that a power loss interrupted.
 //!
-//! The writer overwrites the file after each sync of the store, but syncs the file only at a clean stop. So the index is
-//! exact after a crash of the process. After a power loss it may be lower or unreadable, but it is never too high.
+//! The writer overwrites the file after each sync of the store, but syncs the file only at a clean stop. So the index
+//! is exact after a crash of the process. After a power loss it may be lower or unreadable, but it is never too high.
 //!
-//! A start cannot refuse an unreadable file, because a power loss can leave one. So the file has the index twice, each
+//! Recovery cannot refuse an unreadable file, because a power loss can leave one. So the file has the index twice, each
 //! in the format of [`atomic_file`] with a u64 as its body, and a flipped bit does not hide a lost end of the log.
 
 use crate::atomic_file;
@@ -22,14 +22,18 @@ const COPIES: usize = 2;
 /// 0 if the file does not exist, cannot be read, or has no sound copy.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> u64 {
     let bytes = read_copies(disk, dir).unwrap_or_default();
-    let index = |copy| atomic_file::decode(Some(MAGIC), copy).ok()?.try_into().ok().map(u64::from_le_bytes);
+    let index = |copy| {
+        let body = atomic_file::decode(Some(MAGIC), copy).ok()?;
+        body.try_into().ok().map(u64::from_le_bytes)
+    };
     bytes.chunks(COPY_BYTES).filter_map(index).max().unwrap_or(0)
 }
 
 fn read_copies(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<u8>> {
     let file = disk.open(&dir.join(NAME), OpenMode::Read)?;
     let mut bytes = vec![0; file.len()?.min((COPIES * COPY_BYTES) as u64) as usize];
-    file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+    file.read_exact_at(&mut bytes, 0)?;
+    Ok(bytes)
 }
 
 /// Removes the file, durably. The caller must do this before each change that makes the log shorter.
@@ -40,7 +44,8 @@ pub(crate) fn clear(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 
 fn open(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<Arc<dyn File>> {
     let path = dir.join(NAME);
-    let file = disk.open(&path, if disk.exists(&path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew })?;
+    let mode = if disk.exists(&path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew };
+    let file = disk.open(&path, mode)?;
     // Another program may have appended bytes.
     if file.len()? > bytes {
         file.set_len(bytes)?;
@@ -52,8 +57,14 @@ impl Writer {
     /// Notes where the synced entries end. After an error, the next start only knows less.
     pub(crate) fn note_synced(&mut self) {
         let bytes = self.synced_to_bytes();
-        let file = self.synced_to.take().or_else(|| open(&*self.disk, &self.dir, bytes.len() as u64).ok());
-        self.synced_to = file.filter(|file| file.write_all_at(&bytes, 0).is_ok());
+        if self.synced_to.is_none() {
+            self.synced_to = open(&*self.disk, &self.dir, bytes.len() as u64).ok();
+        }
+
+        let Some(file) = &self.synced_to else { return };
+        if file.write_all_at(&bytes, 0).is_err() {
+            self.synced_to = None;
+        }
     }
 
     /// Notes durably where the log ends, so that [`open`](crate::open()) notices a shorter log after a power loss, too.

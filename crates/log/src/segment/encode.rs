@@ -32,12 +32,12 @@ pub(crate) struct Place {
     pub committed: Option<u64>,
 }
 
-/// Also applies the entries to `fold`, which provides their offsets, record counts and append times.
+/// Also applies the entries to `checkpoint`, which provides their offsets, record counts and append times.
 ///
 /// # Errors
-/// If an entry does not follow the previous one, is too large, or does not decode. `fold` then contains a part of the
-/// batch.
-pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> Result<Encoded, WriteError> {
+/// If an entry does not follow the previous one, is too large, or does not decode. `checkpoint` then contains a part of
+/// the batch.
+pub(crate) fn batch(place: &Place, checkpoint: &mut Checkpoint, entries: &[Entry]) -> Result<Encoded, WriteError> {
     let frame_bytes = |entry: &Entry| FRAME_HEADER_BYTES + padded(entry.payload.len());
     let is_shared = |entry: &&Entry| entry.payload.len() >= SHARED_FROM_BYTES;
     let frames: usize = entries.iter().map(frame_bytes).sum();
@@ -46,23 +46,20 @@ pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> 
         length: frames as u32,
         number: place.number,
         committed: place.committed,
-        first_index: fold.next_index(),
+        first_index: checkpoint.next_index(),
         count: entries.len() as u32,
     };
+
     let mut bytes = BytesMut::with_capacity(BATCH_HEADER_BYTES + frames - shared);
     bytes.put_slice(&header.encode(place.salt, place.position));
-    let (mut parts, mut rows) = (Vec::new(), Vec::with_capacity(entries.len()));
+    let mut parts = Vec::new();
+    let mut rows = Vec::with_capacity(entries.len());
     let mut position = place.position + BATCH_HEADER_BYTES as u64;
+
     for entry in entries {
-        let follows = entry.id.index == fold.next_index() && fold.last.is_none_or(|l| l.term <= entry.id.term);
-        if !follows {
-            return Err(WriteError::Gap { last: fold.last, found: entry.id });
-        }
-        if entry.payload.len() > PAYLOAD_BYTES_MAX {
-            let bytes = entry.payload.len();
-            return Err(WriteError::TooLarge { id: entry.id, bytes, max: PAYLOAD_BYTES_MAX });
-        }
-        let step = fold.state.decide(entry).map_err(|error| WriteError::Payload { id: entry.id, error })?;
+        check_entry(checkpoint, entry)?;
+
+        let step = checkpoint.state.decide(entry).map_err(|error| WriteError::Payload { id: entry.id, error })?;
         let header = FrameHeader {
             kind: entry.kind,
             payload_length: entry.payload.len() as u32,
@@ -72,9 +69,11 @@ pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> 
             batch: place.number,
             payload_crc: entry.payload.crc(),
         };
-        let previous = fold.last;
-        let outcome = fold.apply_step(entry, step);
-        probe(|| WrittenEntry { previous, entry: entry.clone(), outcome, state: fold.state.clone() });
+
+        let previous = checkpoint.last;
+        let outcome = checkpoint.apply_step(entry, step);
+        probe(|| WrittenEntry { previous, entry: entry.clone(), outcome, state: checkpoint.state.clone() });
+
         rows.push(Row::new(position, header.placement));
         bytes.put_slice(&header.encode(place.salt, position));
         if is_shared(&entry) {
@@ -86,5 +85,23 @@ pub(crate) fn batch(place: &Place, fold: &mut Checkpoint, entries: &[Entry]) -> 
         position += frame_bytes(entry) as u64;
     }
     parts.push(bytes.freeze());
-    Ok(Encoded { parts, length: BATCH_HEADER_BYTES + frames, rows })
+
+    let length = BATCH_HEADER_BYTES + frames;
+    let encoded: usize = parts.iter().map(Bytes::len).sum();
+    assert!(encoded == length, "batch {} has {encoded} bytes, but its header announces {length}", place.number);
+    Ok(Encoded { parts, length, rows })
+}
+
+/// Checks that `entry` can follow `before`, and that it fits into a frame.
+fn check_entry(before: &Checkpoint, entry: &Entry) -> Result<(), WriteError> {
+    let term_decreases = before.last.is_some_and(|last| entry.id.term < last.term);
+    if entry.id.index != before.next_index() || term_decreases {
+        return Err(WriteError::Gap { last: before.last, found: entry.id });
+    }
+
+    let bytes = entry.payload.len();
+    if bytes > PAYLOAD_BYTES_MAX {
+        return Err(WriteError::TooLarge { id: entry.id, bytes, max: PAYLOAD_BYTES_MAX });
+    }
+    Ok(())
 }

@@ -31,7 +31,7 @@ pub(crate) struct Segment {
 
 impl Segment {
     /// Creates the files of the segment after `before`, durably: first the store with its header, then the state. If a
-    /// crash comes between the two, a start computes the missing state. A state without a store always means that a
+    /// crash comes between the two, recovery computes the missing state. A state without a store always means that a
     /// store was lost.
     pub fn create(disk: &dyn Disk, dir: &Path, before: &Checkpoint, config: &Config, rows: u32) -> io::Result<Segment> {
         Segment::create_store(disk, dir, before.next_index(), config)?;
@@ -47,9 +47,11 @@ impl Segment {
         if disk.exists(&temporary)? {
             disk.remove(&temporary)?;
         }
+
         let file = disk.open(&temporary, OpenMode::CreateNew)?;
         file.write_all_at(&header.encode(), 0)?;
         file.sync_data()?;
+
         disk.rename(&temporary, &store_path)?;
         disk.sync_dir(dir)
     }
@@ -122,7 +124,7 @@ pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<Timestamps>>)
     body
 }
 
-/// Creates the empty file `.closed`, which says that a later segment exists. So a start notices if all files of the
+/// Creates the empty file `.closed`, which says that a later segment exists. So recovery notices if all files of the
 /// newest segment are gone. The caller must sync the directory before it writes an entry to the later segment.
 pub(crate) fn mark_closed(disk: &dyn Disk, dir: &Path, first_index: u64) -> io::Result<()> {
     disk.open(&path(dir, first_index, "closed"), OpenMode::CreateNew).map(drop)
@@ -185,6 +187,7 @@ pub(crate) fn read_store_start(disk: &dyn Disk, path: &Path, first_index: u64) -
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
         result => result.map_err(io)?,
     }
+
     let header = StoreHeader::decode(&bytes)
         .filter(|header| header.first_index == first_index)
         .ok_or(OpenError::DamagedFile { path: path.to_owned(), what: "its header is damaged" })?;

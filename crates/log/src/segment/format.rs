@@ -93,7 +93,9 @@ impl StoreHeader {
         if bytes[..8] != STORE_MAGIC || crc32c(&bytes[..60]) != u32_at(bytes, 60) || u32_at(bytes, 48) != RAFT_GROUP {
             return None;
         }
-        let (first_index, salt) = (u64_at(bytes, 8), u64_at(bytes, 16));
+
+        let first_index = u64_at(bytes, 8);
+        let salt = u64_at(bytes, 16);
         Some(StoreHeader { first_index, salt, owner: Identity::decode(&bytes[24..48])? })
     }
 }
@@ -126,15 +128,18 @@ impl BatchHeader {
 
     pub fn decode(bytes: &[u8], salt: u64, position: u64) -> Option<BatchHeader> {
         let bytes = bytes.get(..BATCH_HEADER_BYTES)?;
-        let sound = u32_at(bytes, 0) == BATCH_MAGIC && crc_in_place(&bytes[..36], salt, position) == u32_at(bytes, 36);
-        let header = sound.then(|| BatchHeader {
+        if u32_at(bytes, 0) != BATCH_MAGIC || crc_in_place(&bytes[..36], salt, position) != u32_at(bytes, 36) {
+            return None;
+        }
+
+        let header = BatchHeader {
             length: u32_at(bytes, 4),
             number: u64_at(bytes, 8),
             committed: u64_at(bytes, 16).checked_sub(1),
             first_index: u64_at(bytes, 24),
             count: u32_at(bytes, 32),
-        });
-        header.filter(|header| header.number <= NUMBER_MAX)
+        };
+        (header.number <= NUMBER_MAX).then_some(header)
     }
 }
 
@@ -173,6 +178,7 @@ impl FrameHeader {
         if bytes[0] != FRAME_MAGIC || crc_in_place(&bytes[..60], salt, position) != u32_at(bytes, 60) {
             return None;
         }
+
         let header = FrameHeader {
             kind: Kind::from_u8(bytes[1])?,
             payload_length: u32_at(bytes, 4),

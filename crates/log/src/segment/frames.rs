@@ -55,7 +55,9 @@ mod tests {
         };
         let entries = vec![entry(5, b""), entry(6, b"payload"), entry(7, b"12345678")];
         let mut frames = BytesMut::new();
-        entries.iter().for_each(|entry| put_frame(&mut frames, entry));
+        for entry in &entries {
+            put_frame(&mut frames, entry);
+        }
         let frames = frames.freeze();
         assert_eq!(take_frames(frames.clone()), Ok(entries));
         assert_eq!(take_frames(frames.slice(..frames.len() - 1)), Err("it ends inside an entry"));

@@ -54,6 +54,7 @@ impl Index {
                 }
             }
         };
+
         // Write the bytes instead of only setting the length. If the disk is full, a write through the map would
         // otherwise end the process with SIGBUS.
         file.allocate(bytes as u64)?;

@@ -17,16 +17,23 @@ pub(crate) struct Scan {
     /// One index row per sound entry.
     pub rows: Vec<Row>,
     pub timestamps: Timestamps,
-    /// The fold after the last sound entry.
+    /// The state after the last sound entry.
     pub after: Checkpoint,
     /// Position after the last sound byte.
     pub end: u64,
-    /// Position and number of the last batch with a sound header.
-    pub last_batch: Option<(u64, u64)>,
+    /// The last batch with a sound header.
+    pub last_batch: Option<BatchStart>,
     /// The highest committed index that a batch header contains.
     pub committed: Option<u64>,
     /// The bytes after `end`, unless they are all zeros.
     pub bad: Option<BadBytes>,
+}
+
+/// The position and the number of a write batch.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BatchStart {
+    pub position: u64,
+    pub number: u64,
 }
 
 /// Bytes that the writer cannot have left there.
@@ -64,7 +71,8 @@ pub(crate) fn scan_file(
 ) -> Result<Scan, Unreadable> {
     let mut window = Window::of(file)?;
     let scan = scan_window(&mut window, salt, before, entries_max);
-    window.finish().map(|()| scan)
+    window.finish()?;
+    Ok(scan)
 }
 
 fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
@@ -77,6 +85,7 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
         committed: None,
         bad: None,
     };
+
     loop {
         let position = scan.end;
         let Some(batch) = batch_header(bytes, salt, position, scan.number(), scan.after.next_index()) else {
@@ -85,9 +94,11 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
             }
             return scan;
         };
-        scan.last_batch = Some((position, batch.number));
+
+        scan.last_batch = Some(BatchStart { position, number: batch.number });
         scan.committed = scan.committed.max(batch.committed);
         scan.end += BATCH_HEADER_BYTES as u64;
+
         for _ in 0..batch.count {
             if entries_max.is_some_and(|max| scan.rows.len() as u64 >= max) {
                 return scan;
@@ -106,7 +117,7 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
 
 impl Scan {
     fn number(&self) -> u64 {
-        self.last_batch.map_or(0, |(_, number)| number)
+        self.last_batch.map_or(0, |batch| batch.number)
     }
 
     /// Checks the frame at `end` and adds it to the result. The error says what is wrong.
@@ -118,12 +129,14 @@ impl Scan {
         if header.batch != batch || header.id.index != next_index || header.id.term < term_before {
             return Err("a frame does not follow the one before it");
         }
+
         let entry = frame.into_entry();
         let step = self.after.state.decide(&entry).map_err(|_| "an entry does not decode")?;
-        // When the entry was appended, the writer took these values from the same fold.
+        // When the entry was appended, the writer took these values from the same state.
         if header.placement != step.placement || header.time_ms != step.time_ms {
             return Err("a frame has a wrong partition, offset, record count or time");
         }
+
         self.after.apply_step(&entry, step);
         self.rows.push(Row::new(self.end, header.placement));
         self.timestamps.note(header.placement.partition, &entry.payload);
@@ -166,6 +179,7 @@ impl Scan {
         if later.is_none() && !missing_before_next {
             return None;
         }
+
         Some(Damage {
             file: store.to_owned(),
             position: self.end,

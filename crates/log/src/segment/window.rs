@@ -67,8 +67,11 @@ impl<'a> Window<'a> {
     pub fn only_zeros(&mut self, mut position: u64) -> bool {
         loop {
             let bytes = self.at(position, 1);
-            if bytes.is_empty() || bytes.iter().any(|byte| *byte != 0) {
-                return bytes.is_empty();
+            if bytes.is_empty() {
+                return true;
+            }
+            if bytes.iter().any(|byte| *byte != 0) {
+                return false;
             }
             position += bytes.len() as u64;
         }
@@ -79,13 +82,18 @@ impl<'a> Window<'a> {
         if position >= self.end || self.failed.is_some() {
             return Bytes::new();
         }
+
         let rest = (self.end - position) as usize;
-        let is_held =
-            self.position <= position && position + needed.min(rest) as u64 <= self.position + self.bytes.len() as u64;
-        if let Some(file) = self.file.filter(|_| !is_held) {
+        let needed_end = position + needed.min(rest) as u64;
+        let held_end = self.position + self.bytes.len() as u64;
+        let is_held = self.position <= position && needed_end <= held_end;
+        if !is_held && let Some(file) = self.file {
             let mut bytes = BytesMut::zeroed(needed.max(READ_BYTES).min(rest));
-            self.failed = file.read_exact_at(&mut bytes, position).err().map(|error| Unreadable { position, error });
-            (self.position, self.bytes) = (position, bytes.freeze());
+            if let Err(error) = file.read_exact_at(&mut bytes, position) {
+                self.failed = Some(Unreadable { position, error });
+            }
+            self.position = position;
+            self.bytes = bytes.freeze();
         }
         self.bytes.slice((position - self.position) as usize..)
     }

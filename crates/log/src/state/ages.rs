@@ -42,6 +42,7 @@ impl Ages {
         if self.marks.last().is_none_or(|last| last.next_index < next_index) {
             self.marks.push(Mark { counted_ms: self.counted_ms, next_index });
         }
+
         // The entries of a removed mark get the age of the next one.
         for mark in std::mem::take(&mut self.marks) {
             if let [.., before, _] = self.marks[..]
@@ -53,7 +54,7 @@ impl Ages {
         }
     }
 
-    /// Whether the fold can have computed these decoded marks.
+    /// Whether the state machine can have computed these decoded marks.
     pub(crate) fn is_consistent(&self) -> bool {
         self.marks.is_sorted_by(|a, b| a.counted_ms <= b.counted_ms && a.next_index < b.next_index)
             && self.marks.last().is_none_or(|last| last.counted_ms <= self.counted_ms)
@@ -86,7 +87,8 @@ mod tests {
         for now in 1..=3 * WEEK / MINUTE {
             ages.count(MINUTE, now);
             for limit in [1, 60, WEEK / MINUTE] {
-                let (old, exact) = (ages.older_than(limit * MINUTE), now.saturating_sub(limit));
+                let old = ages.older_than(limit * MINUTE);
+                let exact = now.saturating_sub(limit);
                 assert!(old <= exact && old + limit / PRECISION >= exact, "{old} of {exact} at {now}");
             }
             assert!(ages.marks.len() < 300, "{}", ages.marks.len());

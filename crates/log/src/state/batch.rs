@@ -1,5 +1,5 @@
-//! The payload of a records entry: the records of one produce call, and the conditions under which the fold appends
-//! them.
+//! The payload of a records entry: the records of one produce call, and the conditions under which the state machine
+//! appends them.
 
 use crate::state::entry::BadPayload;
 use crate::state::level::FeatureLevel;
@@ -7,7 +7,7 @@ use crate::state::partition::PartitionId;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_records::{Batch, ProducerSequence};
 
-/// The records of one produce call. The fold appends all of them or none.
+/// The records of one produce call. The state machine appends all of them or none.
 ///
 /// ```text
 /// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 | record batch |
@@ -21,21 +21,21 @@ pub struct Append {
     pub batch: Batch,
 }
 
-/// The fold appends a batch only if all its conditions hold.
+/// The state machine appends a batch only if all its conditions hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Conditions {
     /// The offset that the first record must get.
     pub expected_offset: Option<u64>,
-    /// The fold refuses the batch if the topic's fencing token is newer.
+    /// The state machine refuses the batch if the topic's fencing token is newer.
     pub fencing_token: Option<u64>,
     /// Whether the topic must be a mirrored one, or must not be one.
     pub mirror: bool,
-    /// If the fold has lost track of the producer in this partition, the batch may have any sequence. Kafka's clients
-    /// expect this.
+    /// If the state machine has lost track of the producer in this partition, the batch may have any sequence. Kafka
+    /// clients expect this.
     pub any_start: bool,
 }
 
-/// All that the fold reads of an [`Append`].
+/// All that the state machine reads of an [`Append`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendHeader {
     pub partition: PartitionId,
@@ -63,30 +63,34 @@ impl Append {
     pub fn encode(&self) -> Bytes {
         let Conditions { expected_offset, fencing_token, mirror, any_start } = self.conditions;
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
+        let flags = flag(expected_offset.is_some(), EXPECTED_OFFSET)
+            | flag(fencing_token.is_some(), FENCING_TOKEN)
+            | flag(mirror, MIRROR)
+            | flag(any_start, ANY_START);
+
         let mut out = BytesMut::with_capacity(Append::PREFIX_BYTES_MAX + self.batch.bytes().len());
-        out.put_u8(
-            flag(expected_offset.is_some(), EXPECTED_OFFSET)
-                | flag(fencing_token.is_some(), FENCING_TOKEN)
-                | flag(mirror, MIRROR)
-                | flag(any_start, ANY_START),
-        );
+        out.put_u8(flags);
         out.put_u32_le(self.partition);
-        [expected_offset, fencing_token].into_iter().flatten().for_each(|number| out.put_u64_le(number));
+        for number in [expected_offset, fencing_token].into_iter().flatten() {
+            out.put_u64_le(number);
+        }
         out.put_slice(self.batch.bytes());
         out.freeze()
     }
 
     /// # Errors
-    /// If the bytes are not a valid batch. Unknown flags are an error, because the meaning of the entry depends on them.
+    /// If the bytes are not a valid batch. Unknown flags are an error, because the meaning of the entry depends on
+    /// them.
     pub fn decode(payload: &Bytes) -> Result<Append, BadPayload> {
-        let (partition, conditions, batch) = split(payload).ok_or(bad(payload))?;
-        Ok(Append { partition, conditions, batch: Batch::parse(payload.slice_ref(batch)).map_err(|_| bad(payload))? })
+        let Parts { partition, conditions, batch } = split(payload).ok_or(bad(payload))?;
+        let batch = Batch::parse(payload.slice_ref(batch)).map_err(|_| bad(payload))?;
+        Ok(Append { partition, conditions, batch })
     }
 
     /// # Errors
     /// As [`Append::decode`].
     pub fn inspect(payload: &[u8]) -> Result<AppendHeader, BadPayload> {
-        let (partition, conditions, batch) = split(payload).ok_or(bad(payload))?;
+        let Parts { partition, conditions, batch } = split(payload).ok_or(bad(payload))?;
         let count = Batch::count_of(batch).map_err(|_| bad(payload))?;
         let timestamp_ms_max = Batch::timestamp_ms_max_of(batch).try_into().unwrap_or(0);
         Ok(AppendHeader {
@@ -109,21 +113,33 @@ impl Conditions {
 
 /// The flags of a payload that this version does not know.
 pub(crate) fn unknown_flags(payload: &[u8]) -> Option<u8> {
-    Some(payload.first()? & !KNOWN).filter(|unknown| *unknown != 0)
+    let unknown = payload.first()? & !KNOWN;
+    (unknown != 0).then_some(unknown)
 }
 
 fn bad(payload: &[u8]) -> BadPayload {
     BadPayload { what: "record batch", length: payload.len() }
 }
 
-/// The last part is the batch.
-fn split(mut payload: &[u8]) -> Option<(PartitionId, Conditions, &[u8])> {
-    let flags = payload.try_get_u8().ok().filter(|flags| flags & !KNOWN == 0)?;
+/// A payload whose batch is not parsed yet.
+struct Parts<'a> {
+    partition: PartitionId,
+    conditions: Conditions,
+    batch: &'a [u8],
+}
+
+fn split(mut payload: &[u8]) -> Option<Parts<'_>> {
+    let flags = payload.try_get_u8().ok()?;
+    if flags & !KNOWN != 0 {
+        return None;
+    }
+    let has = |flag: u8| flags & flag != 0;
+
     let partition = payload.try_get_u32_le().ok()?;
-    let mut number = |flag: u8| (flags & flag != 0).then(|| payload.try_get_u64_le()).transpose().ok();
-    let (expected_offset, fencing_token) = (number(EXPECTED_OFFSET)?, number(FENCING_TOKEN)?);
-    let (mirror, any_start) = (flags & MIRROR != 0, flags & ANY_START != 0);
-    Some((partition, Conditions { expected_offset, fencing_token, mirror, any_start }, payload))
+    let expected_offset = if has(EXPECTED_OFFSET) { Some(payload.try_get_u64_le().ok()?) } else { None };
+    let fencing_token = if has(FENCING_TOKEN) { Some(payload.try_get_u64_le().ok()?) } else { None };
+    let conditions = Conditions { expected_offset, fencing_token, mirror: has(MIRROR), any_start: has(ANY_START) };
+    Some(Parts { partition, conditions, batch: payload })
 }
 
 #[cfg(test)]

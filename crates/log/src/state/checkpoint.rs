@@ -1,4 +1,4 @@
-//! A checkpoint: the value of the fold after an entry. A `.state` file contains one, and it is also the Raft snapshot.
+//! A checkpoint: the state after an entry. A `.state` file contains one, and it is also the Raft snapshot.
 
 use crate::segment::format::NUMBER_MAX;
 use crate::state::command::Command;
@@ -14,7 +14,7 @@ use crate::state::topics::Topics;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The value of the fold, and the membership, after the entry `last`. `last` is `None` before the first entry.
+/// The state, and the membership, after the entry `last`. `last` is `None` before the first entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Checkpoint {
     pub last: Option<EntryId>,
@@ -30,7 +30,8 @@ impl Checkpoint {
     /// # Errors
     /// As [`State::apply`]. The checkpoint is unchanged then.
     pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        Ok(self.apply_step(entry, self.state.decide(entry)?))
+        let step = self.state.decide(entry)?;
+        Ok(self.apply_step(entry, step))
     }
 
     /// Applies a step that [`State::decide`] computed from this state and `entry`.
@@ -44,25 +45,37 @@ impl Checkpoint {
         self.state.apply_step(entry, step)
     }
 
-    /// The partitions that lack records if the log begins after `start`, each with the offset from which it has all. The
-    /// purge that made `start` the beginning relied on later entries, so a log that lost these lacks records.
+    /// The partitions that lack records if the log begins after `start`, each with the offset from which it has all.
+    /// The purge that made `start` the beginning relied on later entries, so a log that lost these lacks records.
     pub fn lacking(&self, start: &Checkpoint) -> Vec<(PartitionId, u64)> {
         let topics = &self.state.topics;
-        let lacking = topics.partitions().filter_map(|partition| {
-            let in_place = start.state.topics.partition(partition.id).map(|before| before.next_offset);
+        let mut lacking = Vec::new();
+        for partition in topics.partitions() {
+            let purged_end = start.state.topics.partition(partition.id).map(|before| before.next_offset);
+            let in_place_end = purged_end.filter(|end| *end > topics.first_in_place(partition));
+
             let spans = topics.extents_of(partition.id).into_iter().flat_map(Extents::spans);
-            let relocated = spans.filter(|(it, ..)| it.index() < start.next_index()).map(|(_, offsets, _)| offsets.end);
-            Some((partition.id, relocated.chain(in_place.filter(|end| *end > topics.first_in_place(partition))).max()?))
-        });
-        lacking.collect()
+            let purged_spans = spans.filter(|span| span.extent.index() < start.next_index());
+            let relocated_end = purged_spans.map(|span| span.offsets.end).max();
+
+            if let Some(end) = in_place_end.max(relocated_end) {
+                lacking.push((partition.id, end));
+            }
+        }
+        lacking
     }
 
-    /// The next entry, which trims the [`Checkpoint::lacking`] records. A new cluster begins with it, so that it offers no
-    /// record that is in none of its files.
+    /// The next entry, which trims the [`Checkpoint::lacking`] records. A new cluster begins with it, so that it offers
+    /// no record that is in none of its files.
     pub fn trim_of_lacking(&self, start: &Checkpoint) -> Option<Entry> {
         let trims = self.lacking(start);
-        let last = self.last.filter(|_| !trims.is_empty())?;
-        let (id, payload) = (EntryId { index: last.index + 1, ..last }, Command::Trim(trims).encode().into());
+        if trims.is_empty() {
+            return None;
+        }
+
+        let last = self.last?;
+        let id = EntryId { index: last.index + 1, ..last };
+        let payload = Command::Trim(trims).encode().into();
         Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload })
     }
 
@@ -88,6 +101,7 @@ impl Checkpoint {
             relocated_end: state.relocated_end,
             relocated_bytes: state.relocated_bytes,
         };
+
         let mut out = [&[VERSION][..], &state.level.0.to_le_bytes()].concat();
         sections::put(&mut out, Tag::Head, &head);
         sections::put(&mut out, Tag::Ages, &state.ages);
@@ -192,7 +206,9 @@ mod tests {
     }
 
     fn after_entries(mut checkpoint: Checkpoint) -> Checkpoint {
-        entries().for_each(|entry| drop(checkpoint.apply(&entry).unwrap()));
+        for entry in entries() {
+            drop(checkpoint.apply(&entry).unwrap());
+        }
         checkpoint
     }
 

@@ -19,7 +19,7 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T>
     decode_start(bytes).filter(|(_, rest)| rest.is_empty()).map(|(value, _)| value)
 }
 
-/// As [`decode`], for the start of `bytes`. Returns also the rest.
+/// As [`decode`], for the start of `bytes`. Also returns the rest.
 pub(crate) fn decode_start<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     postcard::take_from_bytes(bytes).ok().filter(|(value, rest)| encode(value) == bytes[..bytes.len() - rest.len()])
 }

@@ -10,8 +10,8 @@ use crate::state::settings::{Retention, TopicChange};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new variant
-/// goes to the end.
+/// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new
+/// variant goes to the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     CreateTopic {
@@ -63,8 +63,8 @@ pub enum Command {
     },
     /// The frames of the records follow the command in the payload.
     Relocate(Relocation),
-    /// As [`Command::Trim`], with the limits from which the leader computed each offset. A partition keeps its records if
-    /// its limits have changed since.
+    /// As [`Command::Trim`], with the limits from which the leader computed each offset. A partition keeps its records
+    /// if its limits have changed since.
     ApplyRetention(Vec<(PartitionId, u64, Retention)>),
     /// Forgets the producers that were last active before the sum of the time counts reached `before_ms`.
     ForgetProducers {

@@ -40,7 +40,7 @@ pub struct Entry {
     pub id: EntryId,
     pub kind: Kind,
     /// Milliseconds since 1970. In a new entry, the leader's time when it proposed the entry. In an entry read from the
-    /// log, the append time, which never decreases. The fold gives the same result for both.
+    /// log, the append time, which never decreases. The state machine gives the same result for both.
     pub time_ms: u64,
     pub payload: CheckedBytes,
 }

@@ -32,6 +32,14 @@ impl Extent {
     }
 }
 
+/// An extent with the range that it covers.
+pub(crate) struct Span<'a> {
+    pub extent: &'a Extent,
+    pub offsets: Range<u64>,
+    /// [`PartitionState::appended_bytes`] before and after these offsets.
+    pub bytes: Range<u64>,
+}
+
 /// The extents of a partition. They cover it without a gap, from its trim point to `end_offset`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Extents {
@@ -41,7 +49,7 @@ pub(crate) struct Extents {
     pub end_bytes: u64,
 }
 
-/// Where the records of a partition are, according to one state of the fold. A later relocation and a purge can make
+/// Where the records of a partition are, according to one version of the state. A later relocation and a purge can make
 /// it outdated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Location {
@@ -64,11 +72,13 @@ impl Location {
 }
 
 impl Extents {
-    /// Each extent with its offsets, and with the appended bytes before and after them.
-    pub fn spans(&self) -> impl Iterator<Item = (&Extent, Range<u64>, Range<u64>)> {
+    pub fn spans(&self) -> impl Iterator<Item = Span<'_>> {
         let ends = self.starts().skip(1);
-        let spans = self.list.iter().zip(ends);
-        spans.map(|(it, (offset, bytes))| (it, it.first_offset..offset, it.bytes_before..bytes))
+        self.list.iter().zip(ends).map(|(extent, (end_offset, end_bytes))| Span {
+            extent,
+            offsets: extent.first_offset..end_offset,
+            bytes: extent.bytes_before..end_bytes,
+        })
     }
 
     /// The offset and the appended bytes at the start of each extent, and at the end of the last one.
@@ -80,7 +90,8 @@ impl Extents {
     pub fn find(&self, offset: u64) -> Option<(Extent, u64)> {
         let after = self.list.partition_point(|extent| extent.first_offset <= offset);
         let end = self.list.get(after).map_or(self.end_offset, |next| next.first_offset);
-        Some((self.list[after.checked_sub(1)?], end)).filter(|_| offset < end)
+        let extent = self.list[..after].last()?;
+        (offset < end).then_some((*extent, end))
     }
 
     /// The extents after the relocation in the entry `index`: the newest copy counts. `None` if the partition does not
@@ -91,29 +102,31 @@ impl Extents {
         if !is_live || from > self.end_offset.max(partition.first_offset) {
             return None;
         }
+
         let bytes_after = bytes_before.saturating_add(bytes);
         let earlier = self.list.iter().copied().take_while(|extent| extent.first_offset < from);
         let new = Extent { first_offset: from, bytes_before, timestamp_ms_max, place: Place::Entry { index } };
         let rest = self.find(to).map(|(old, _)| Extent { first_offset: to, bytes_before: bytes_after, ..old });
         let later = self.list.iter().copied().skip_while(|extent| extent.first_offset <= to);
-        let (end_offset, end_bytes) =
-            if to < self.end_offset { (self.end_offset, self.end_bytes) } else { (to, bytes_after) };
-        let mut changed =
-            Extents { list: earlier.chain([new]).chain(rest).chain(later).collect(), end_offset, end_bytes };
+        let list = earlier.chain([new]).chain(rest).chain(later).collect();
+
+        let end_offset = to.max(self.end_offset);
+        let end_bytes = if to < self.end_offset { self.end_bytes } else { bytes_after };
+        let mut changed = Extents { list, end_offset, end_bytes };
         changed.trim(partition.first_offset);
         Some(changed)
     }
 
     /// Drops the extents that end at or before `first_offset`.
     pub fn trim(&mut self, first_offset: u64) {
-        let trimmed = self.spans().take_while(|(_, offsets, _)| offsets.end <= first_offset).count();
+        let trimmed = self.spans().take_while(|span| span.offsets.end <= first_offset).count();
         self.list.drain(..trimmed);
     }
 
-    /// Whether the fold can have computed these decoded extents.
+    /// Whether the state machine can have computed these decoded extents.
     pub fn is_consistent(&self, partition: &PartitionState) -> bool {
-        self.spans().next().is_some_and(|(_, offsets, _)| offsets.contains(&partition.first_offset))
-            && self.spans().all(|(_, offsets, _)| !offsets.is_empty())
+        self.spans().next().is_some_and(|span| span.offsets.contains(&partition.first_offset))
+            && self.spans().all(|span| !span.offsets.is_empty())
             && self.end_offset <= partition.next_offset
     }
 }
@@ -128,7 +141,8 @@ mod tests {
         #[test]
         fn the_newest_copy_of_each_live_record_counts(steps in prop::collection::vec((0..24u64, 0..24u64, 0..8u8), 0..40)) {
             let mut partition = PartitionState { next_offset: 20, ..PartitionState::default() };
-            let (mut extents, mut model) = (Extents::default(), [None; 20]);
+            let mut extents = Extents::default();
+            let mut model = [None; 20];
             for (index, (from, to, kind)) in (0..).zip(steps) {
                 if kind == 0 {
                     partition.trim(from / 2);

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 /// More than the numbers and lengths of a member take in a checkpoint.
 const MEMBER_BYTES: usize = 32;
 
-/// The fold does not interpret subscriptions and assignments: those of Kafka Connect, for example, name no partitions.
+/// The state machine does not interpret subscriptions and assignments: those of Kafka Connect, for example, name no
+/// partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Generation {
     /// Counts from 1. It is 0 in a group that never had a member.

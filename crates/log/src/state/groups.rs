@@ -1,5 +1,5 @@
-//! The consumer groups of the log: their generations and their committed offsets. The fold itself refuses the commit of
-//! a member that was replaced, so no leader has to remember anything for that.
+//! The consumer groups of the log: their generations and their committed offsets. The state machine itself refuses the
+//! commit of a member that was replaced, so no leader has to remember anything for that.
 
 use crate::state::codec;
 use crate::state::generation::{Generation, GroupMember};
@@ -17,7 +17,7 @@ pub const OFFSET_BYTES: usize = 18;
 pub const METADATA_BYTES_MAX: usize = 4096;
 /// No leader admits a larger group. The bound keeps the sum of all groups from overflowing.
 const RESERVED_BYTES_MAX: usize = 1 << 30;
-/// A group remembers the times of so many rebalances.
+/// A group remembers the times of this many rebalances.
 pub const REBALANCES_KEPT: usize = 10;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl Default for Members {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Committed {
-    /// The offset of the next record to read. Kafka's clients may commit a negative number, and expect it back.
+    /// The offset of the next record to read. Kafka clients may commit a negative number, and expect it back.
     pub offset: i64,
     pub metadata: Box<str>,
     /// Whether a mirror committed the offset.
@@ -169,12 +169,13 @@ impl Groups {
         expired.map(|(name, _)| name)
     }
 
-    /// The size of a group that has `bytes` beside its present offsets.
+    /// The size of a group that has `bytes` besides its current offsets.
     pub(crate) fn size_with(&self, name: &str, bytes: usize) -> usize {
-        bytes.saturating_add(GROUP_BYTES + name.len() + self.get(name).map_or(0, |group| group.offset_bytes))
+        let offset_bytes = self.get(name).map_or(0, |group| group.offset_bytes);
+        bytes.saturating_add(GROUP_BYTES + name.len() + offset_bytes)
     }
 
-    /// The bytes that the group needs for `change`, beside its present offsets. `None` if the change cannot make the
+    /// The bytes that the group needs for `change`, besides its current offsets. `None` if the change cannot make the
     /// group larger.
     pub(crate) fn needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
         let group = self.get(name);
@@ -199,6 +200,7 @@ impl Groups {
     /// All checks come before the first effect.
     pub(crate) fn change(&mut self, name: &str, change: GroupChange, topics: &Topics, now: Now) -> Result<(), Refusal> {
         change.check()?;
+
         let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
         let stale = |given| Err(BadGroup::Generation { given, current: current.number }.into());
         let next = match change {
@@ -206,7 +208,9 @@ impl Groups {
             GroupChange::BeginGeneration(next) => return stale(next.number.wrapping_sub(1)),
             GroupChange::Assign { generation, assignments } if generation == current.number && !current.is_assigned => {
                 let mut next = Generation { is_assigned: true, ..(*current).clone() };
-                next.members.iter_mut().zip(assignments).for_each(|(member, given)| member.assignment = given);
+                for (member, given) in next.members.iter_mut().zip(assignments) {
+                    member.assignment = given;
+                }
                 next
             }
             GroupChange::ReplaceMember { generation, old_id, member } if generation == current.number => {
@@ -216,7 +220,9 @@ impl Groups {
                 let group = self.by_name.get_mut(name).map(Arc::make_mut).ok_or(BadGroup::Unknown)?;
                 let Members::Classic(stored) = &mut group.members;
                 let members = &mut Arc::make_mut(stored).members;
-                members.iter_mut().for_each(|member| member.is_gone |= ids.contains(&member.id));
+                for member in members.iter_mut() {
+                    member.is_gone |= ids.contains(&member.id);
+                }
                 return Ok(());
             }
             GroupChange::Assign { generation, .. }
@@ -224,7 +230,7 @@ impl Groups {
             | GroupChange::RemoveMembers { generation, .. } => return stale(generation),
             GroupChange::CommitOffsets { by, offsets } => {
                 check_committer(&current, &by)?;
-                // Kafka's clients name a topic without its id. The offset may be one of a deleted namesake.
+                // Kafka clients name a topic without its id. The offset may belong to a deleted topic of the same name.
                 let topics_end = self.get(name).map_or(0, |group| group.topics_end);
                 let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
                 if matches!(by, Committer::Member { .. }) && offsets.keys().any(is_new) {
@@ -237,19 +243,29 @@ impl Groups {
                 return self.remove(name).ok_or(BadGroup::Unknown.into());
             }
         };
-        let expected_bytes = if next.number == current.number { 0 } else { next.expected_bytes };
+
+        self.store_generation(name, &current, next, topics, now);
+        Ok(())
+    }
+
+    /// Replaces the `current` generation of a group by a changed or a new one.
+    fn store_generation(&mut self, name: &str, current: &Generation, next: Generation, topics: &Topics, now: Now) {
+        let is_new = next.number != current.number;
+        let expected_bytes = if is_new { next.expected_bytes } else { 0 };
         let group = self.reserve(name, next.bytes().max(expected_bytes), now);
-        if next.number != current.number && !current.members.is_empty() && !next.members.is_empty() {
+
+        if is_new && !current.members.is_empty() && !next.members.is_empty() {
             group.rebalances_ms.push(now.time_ms);
-            group.rebalances_ms.drain(..group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT));
+            let excess = group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT);
+            group.rebalances_ms.drain(..excess);
         }
-        if (next.number, next.is_assigned) != (current.number, current.is_assigned) {
+        if is_new || next.is_assigned != current.is_assigned {
             group.topics_end = topics.next_id();
         }
         group.members = Members::Classic(next.into());
+
         let freed = group.release(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
-        Ok(())
     }
 
     fn commit(
@@ -266,25 +282,30 @@ impl Groups {
                 settings.check_writer(true)?;
             }
         }
+
         let group = self.get(name);
         let old = |partition: &PartitionId| group?.offsets.get(partition);
         offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));
         let growth = growth_by(group, &offsets);
         if growth > 0 {
-            let (bytes, topics_end) =
-                group.map_or((0, topics.next_id()), |it| (it.generation().bytes(), it.topics_end));
-            self.reserve(name, bytes + growth, now).topics_end = topics_end;
+            let generation_bytes = group.map_or(0, |group| group.generation().bytes());
+            let topics_end = group.map_or(topics.next_id(), |group| group.topics_end);
+            let group = self.reserve(name, generation_bytes + growth, now);
+            group.topics_end = topics_end;
         }
+
         let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return Ok(()) };
         group.changed_ms = now.counted_ms;
         for (partition, committed) in offsets {
             group.set_offset(partition, committed.map(|committed| Committed { is_copied, ..committed }));
         }
-        self.reserved_bytes = self.reserved_bytes.saturating_sub(group.release(name));
+
+        let freed = group.release(name);
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())
     }
 
-    /// Creates the group if it is new, and gives it space for `bytes` beside its present offsets.
+    /// Creates the group if it is new, and gives it space for `bytes` besides its current offsets.
     fn reserve(&mut self, name: &str, bytes: usize, now: Now) -> &mut Group {
         let bytes = self.size_with(name, bytes).min(RESERVED_BYTES_MAX);
         let group = Arc::make_mut(self.by_name.entry(name.into()).or_default());
@@ -296,7 +317,8 @@ impl Groups {
 
     /// `None` if there is no such group.
     fn remove(&mut self, name: &str) -> Option<()> {
-        self.reserved_bytes -= self.by_name.remove(name)?.reserved_bytes;
+        let removed = self.by_name.remove(name)?;
+        self.reserved_bytes -= removed.reserved_bytes;
         Some(())
     }
 
@@ -319,11 +341,15 @@ impl Groups {
         }
     }
 
-    /// Computes the fields that a checkpoint does not store. `None` if the fold cannot have computed these groups.
+    /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these
+    /// groups.
     pub(crate) fn with_derived(mut self) -> Option<Groups> {
         for (_, group) in self.by_name.iter_mut() {
             Arc::make_mut(group).offset_bytes = group.offsets.values().map(Committed::bytes).sum();
-            self.reserved_bytes += Some(group.reserved_bytes).filter(|bytes| *bytes <= RESERVED_BYTES_MAX)?;
+            if group.reserved_bytes > RESERVED_BYTES_MAX {
+                return None;
+            }
+            self.reserved_bytes += group.reserved_bytes;
         }
         Some(self)
     }
@@ -373,9 +399,10 @@ fn check_committer(current: &Generation, committer: &Committer) -> Result<(), Ba
         let members = current.members.len();
         return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };
     };
+
     if current.member(id).is_none_or(|member| member.is_gone) {
         let successor = instance_id.as_ref().and_then(|instance| current.static_member(instance));
-        // librdkafka forgets its id after a long outage, and would end for good if it was told that it is replaced.
+        // librdkafka forgets its id after a long outage, and would fail permanently if it was told that it is fenced.
         let is_replaced = !id.is_empty() && successor.is_some_and(|member| !member.is_gone);
         return Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember });
     }

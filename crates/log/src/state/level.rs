@@ -1,7 +1,7 @@
 //! The feature level of a cluster says which formats its nodes may write.
 //!
-//! Each command, each flag of a batch and each section of a checkpoint belongs to a level. The cluster's level is part of
-//! the log's state: [`Command::RaiseLevel`](crate::Command::RaiseLevel) raises it, and nothing lowers it. Below a
+//! Each command, each flag of a batch and each section of a checkpoint belongs to a level. The cluster's level is part
+//! of the log's state: [`Command::RaiseLevel`](crate::Command::RaiseLevel) raises it, and nothing lowers it. Below a
 //! level, no node writes or sends anything that belongs to it, because members of an older version could not read it.
 //!
 //! To change a format, add one to [`FeatureLevel::SUPPORTED`], and return the new level for whatever is new:

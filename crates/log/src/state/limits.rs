@@ -1,8 +1,8 @@
 //! How far a leader lets the state grow.
 //!
-//! The limits follow the leader's memory, so the leader checks them before it proposes an entry. The fold never does:
-//! nodes with any memory compute the same state. Only growth is refused, so a leader with less memory keeps what exists.
-//! Newcomers are refused first, which leaves room for the producers and groups that were admitted.
+//! The limits follow the leader's memory, so the leader checks them before it proposes an entry. The state machine
+//! never does: nodes with any memory compute the same state. Only growth is refused, so a leader with less memory keeps
+//! what exists. Newcomers are refused first, which leaves room for the producers and groups that were admitted.
 
 use crate::state::command::Command;
 use crate::state::groups::{GroupChange, Groups};
@@ -76,7 +76,8 @@ impl StateLimits {
             Decoded::Records(append) => {
                 let Some(producer) = append.producer else { return Ok(Growth::default()) };
                 let bytes = state.producers.growth(producer.id, append.partition);
-                // The fold refuses any other batch of an unknown producer, and its answer is the more useful one.
+                // The state machine refuses any other batch of an unknown producer, and its error is the more useful
+                // one.
                 if bytes == 0 || !(append.conditions.any_start || state.producers.contains(producer.id)) {
                     return Ok(Growth::default());
                 }
@@ -98,7 +99,8 @@ impl StateLimits {
                 if state.topics.created_topics() + pending.topics >= self.topics {
                     return Err(BadTopic::TooManyTopics { max: self.topics }.into());
                 }
-                Growth { topics: 1, ..self.admit_partitions(state, 0, settings.partitions.unwrap_or(1), pending)? }
+                let growth = self.admit_partitions(state, 0, settings.partitions.unwrap_or(1), pending)?;
+                Growth { topics: 1, ..growth }
             }
             Command::SetTopic { topic, change } => match state.topics.get(*topic).zip(change.partitions) {
                 Some((topic, wanted)) => self.admit_partitions(state, topic.partitions.len(), wanted, pending)?,
@@ -147,19 +149,21 @@ impl StateLimits {
     }
 
     fn admit_producer(&self, state: &State, id: u64, bytes: usize, pending: Growth) -> Result<Growth, Refusal> {
-        let check = |used: usize, max: usize| match used + pending.producer_bytes + bytes {
-            bytes if bytes > max => Err(Refusal::ProducerLimit { bytes, max }),
-            _ => Ok(()),
+        let check = |used: usize, max: usize| {
+            let total = used + pending.producer_bytes + bytes;
+            if total > max { Err(Refusal::ProducerLimit { bytes: total, max }) } else { Ok(()) }
         };
+
         if !state.producers.contains(id) {
-            // Idle producers keep no newcomer out: the leader forgets them at its next check.
-            check(state.producers.active_bytes(self.active_since_ms(state)), for_newcomers(self.producer_bytes))?;
+            // Idle producers do not block a new one: the leader forgets them at its next check.
+            let active_bytes = state.producers.active_bytes(self.active_since_ms(state));
+            check(active_bytes, for_newcomers(self.producer_bytes))?;
         }
         check(state.producers.bytes(), self.producer_bytes)?;
         Ok(Growth { producer_bytes: bytes, ..Growth::default() })
     }
 
-    /// Checks that the group `name`, which need not exist, may have `bytes` beside its present offsets.
+    /// Checks that the group `name`, which need not exist, may have `bytes` besides its current offsets.
     ///
     /// # Errors
     /// The limit that the group would exceed.

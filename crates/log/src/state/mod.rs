@@ -1,4 +1,4 @@
-//! The entries of the log, and the state computed from them (the fold).
+//! The entries of the log, and the state computed from them (the state machine).
 
 pub(crate) mod ages;
 pub(crate) mod batch;

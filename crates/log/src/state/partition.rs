@@ -1,4 +1,4 @@
-//! What the fold knows about one partition.
+//! What the state machine knows about one partition.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub struct PartitionState {
     pub appended_bytes: u64,
     /// Length of the frames from the trim point on. A trim assumes that all records have the same size.
     pub kept_bytes: u64,
-    /// Length of the frames that were stored again, so that their segments could go.
+    /// Length of the frames that were stored again, so that their segments could be purged.
     pub relocated_bytes: u64,
     /// Append time of the last record, in milliseconds since 1970.
     pub last_time_ms: u64,

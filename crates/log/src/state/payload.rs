@@ -14,7 +14,7 @@ pub enum Unreadable {
     Bad(#[from] BadPayload),
 }
 
-/// What the fold reads of an entry's payload.
+/// What the state machine reads of an entry's payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decoded {
     Records(AppendHeader),

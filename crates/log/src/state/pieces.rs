@@ -1,4 +1,5 @@
-//! Splits a checkpoint into pieces that fit into messages, and joins them again. Snapshots, repairs and backups use this.
+//! Splits a checkpoint into pieces that fit into messages, and joins them again. Snapshots, repairs and backups use
+//! this.
 //!
 //! ```text
 //! piece: | position u64 | length of the checkpoint u64 | CRC-32C of the checkpoint u32 | bytes |   little endian

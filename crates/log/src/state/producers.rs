@@ -1,4 +1,5 @@
-//! Remembers the last batches of each producer, so that the fold appends a batch only once, even if it arrives twice.
+//! Remembers the last batches of each producer, so that the state machine appends a batch only once, even if it arrives
+//! twice.
 
 use crate::state::codec;
 use crate::state::partition::{PartitionId, Placement};
@@ -32,10 +33,11 @@ struct Sizes {
 struct Producer {
     /// The sum of the time counts at the producer's last appended batch, or at its registration.
     active_ms: u64,
-    /// False if the fold learnt the id from a batch. The fold may then have forgotten earlier batches.
+    /// False if the state machine learnt the id from a batch. The state machine may then have forgotten earlier
+    /// batches.
     is_registered: bool,
     /// The next partition id at the time when a topic with batches of the producer was first deleted. Later partitions
-    /// may have the same name, and Kafka's clients continue their sequences there.
+    /// may have the same name, and Kafka clients continue their sequences there.
     recreated_from: Option<PartitionId>,
     /// Sorted by partition.
     rows: Vec<Row>,
@@ -143,7 +145,8 @@ impl Producers {
         }
     }
 
-    /// The epoch and the next sequence of a producer in a partition. `None` if the fold does not know the producer.
+    /// The epoch and the next sequence of a producer in a partition. `None` if the state machine does not know the
+    /// producer.
     pub fn position(&self, id: u64, partition: PartitionId) -> Option<ProducerSequence> {
         self.row(id, partition).map(|row| ProducerSequence { id, epoch: row.epoch, sequence: row.next_sequence })
     }
@@ -155,10 +158,12 @@ impl Producers {
         found.or_else(|| producer.is_registered.then(Row::default))
     }
 
-    /// Whether the fold cannot know with which sequence a Kafka client continues in the partition.
+    /// Whether the state machine cannot know with which sequence a Kafka client continues in the partition.
     pub fn is_untracked(&self, id: u64, partition: PartitionId) -> bool {
-        let starts_at_0 = |it: &Producer| it.is_registered && it.recreated_from.is_none_or(|from| partition < from);
-        self.by_id.get(&id).is_none_or(|it| it.find(partition).is_err() && !starts_at_0(it))
+        let Some(producer) = self.by_id.get(&id) else { return true };
+        let may_be_recreated = producer.recreated_from.is_some_and(|from| partition >= from);
+        let starts_at_0 = producer.is_registered && !may_be_recreated;
+        producer.find(partition).is_err() && !starts_at_0
     }
 
     pub(crate) fn register(&mut self, id: u64, counted_ms: u64) -> Result<(), Refusal> {
@@ -181,19 +186,23 @@ impl Producers {
         if epoch < row.epoch {
             return Err(Refusal::EpochTooOld { epoch: epoch.into(), current: row.epoch.into() });
         }
+
         let row = if epoch > row.epoch { Row::default() } else { row };
         let behind = producer.records_until(row.next_sequence);
         if behind == 0 {
             return Ok(None);
         }
+
         let mut records = 0;
         for (known_count, first_offset) in row.batches.into_iter().filter(|(count, _)| *count > 0) {
             records += u64::from(known_count);
-            if (records, known_count) == (behind.into(), count) {
+            if records == u64::from(behind) && known_count == count {
                 return Ok(Some(first_offset));
             }
         }
-        let (sequence, expected) = (sequence.into(), row.next_sequence.into());
+
+        let sequence = sequence.into();
+        let expected = row.next_sequence.into();
         Err(if behind <= row.records {
             Refusal::SequenceTooOld { sequence, expected }
         } else {
@@ -220,7 +229,8 @@ impl Producers {
     pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId], next_id: PartitionId) {
         let is_deleted = |row: &Row| deleted.binary_search(&row.partition).is_ok();
         let affected = self.by_id.iter().filter(|(_, producer)| producer.rows.iter().any(is_deleted));
-        for id in affected.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let ids: Vec<u64> = affected.map(|(id, _)| *id).collect();
+        for id in ids {
             self.change(id, |producer| {
                 producer.rows.retain(|row| !is_deleted(row));
                 producer.rows.shrink_to_fit();
@@ -246,6 +256,7 @@ impl Producers {
             self.by_id.insert(id, new.into());
             return;
         };
+
         let old_ms = producer.active_ms;
         let old_bytes = producer.bytes();
         change(Arc::make_mut(producer));
@@ -274,7 +285,8 @@ mod tests {
 
     #[test]
     fn sequences_wrap_and_a_batch_across_the_wrap_is_appended_once() {
-        let (mut producers, last) = (Producers::default(), ProducerSequence::SEQUENCE_MAX);
+        let mut producers = Producers::default();
+        let last = ProducerSequence::SEQUENCE_MAX;
         producers.note(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
         producers.note(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
         assert_eq!(producers.check(at(1, 3), 0, 1), Ok(None));

@@ -1,4 +1,4 @@
-//! Why the leader or the fold refuses an entry. A refused entry changes nothing.
+//! Why the leader or the state machine refuses an entry. A refused entry changes nothing.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The entry that stores live records again, so that their old segment can go.
+//! The entry that stores live records again, so that their old segment can be purged.
 //!
 //! ```text
 //! | `Command::Relocate` in postcard's encoding | frame | frame | .. |

@@ -3,7 +3,8 @@
 //! ```text
 //! | tag u16 | length of the body u32 | CRC-32C of the body u32 | body in postcard's encoding |   little endian
 //! ```
-//! postcard stores fields by position, so a section whose type changes gets a new tag. The other sections stay as they are.
+//! postcard stores fields by position, so a section whose type changes gets a new tag. The other sections stay as they
+//! are.
 
 use crate::state::checked::crc32c;
 use crate::state::codec;

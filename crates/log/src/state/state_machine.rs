@@ -1,5 +1,5 @@
-//! The fold: computes the state of the log from its entries, in order. [`State::apply`] uses no clock, no I/O and no
-//! randomness, so all replicas get the same state.
+//! The state machine: computes the state of the log from its entries, in order. [`State::apply`] uses no clock, no I/O
+//! and no randomness, so all replicas get the same state.
 
 use crate::segment::format::{FRAME_HEADER_BYTES, padded};
 use crate::state::ages::Ages;
@@ -40,7 +40,7 @@ pub struct State {
     pub ages: Ages,
 }
 
-/// What the fold did with an entry.
+/// What the state machine did with an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The entry is blank, a membership, or a command without a result.
@@ -100,7 +100,8 @@ impl State {
     /// If the payload does not decode. The state is unchanged then. Nodes check a payload before they propose it, so
     /// this means damage, or an entry from a newer version.
     pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        Ok(self.apply_step(entry, self.decide(entry)?))
+        let step = self.decide(entry)?;
+        Ok(self.apply_step(entry, step))
     }
 
     /// Computes the offsets and the append time of the entry without applying it.
@@ -130,16 +131,22 @@ impl State {
     fn decide_records(&self, append: AppendHeader) -> Result<Outcome, Refusal> {
         let AppendHeader { partition, conditions, producer, count, .. } = append;
         let (partition, settings) = self.topics.with_settings(partition).ok_or(Refusal::UnknownTopic)?;
-        let producer =
-            producer.filter(|it| !(conditions.any_start && self.producers.is_untracked(it.id, partition.id)));
-        let repeated = producer.map_or(Ok(None), |producer| self.producers.check(producer, partition.id, count));
+
+        let may_start_anywhere = |id| conditions.any_start && self.producers.is_untracked(id, partition.id);
+        let repeated = match producer {
+            Some(producer) if !may_start_anywhere(producer.id) => self.producers.check(producer, partition.id, count),
+            _ => Ok(None),
+        };
         if let Ok(Some(first_offset)) = repeated {
             return Ok(Outcome::Repeated { first_offset, count });
         }
+
         settings.check_writer(conditions.mirror)?;
         settings.fence.check(conditions.fencing_token)?;
         settings.check_batch(append.batch_bytes)?;
+        // A sequence error is reported only if the topic's settings accept the batch.
         repeated?;
+
         let next = partition.next_offset;
         match conditions.expected_offset {
             Some(expected) if expected != next => Err(Refusal::ExpectedOffset { expected, next }),
@@ -148,7 +155,10 @@ impl State {
     }
 
     /// Applies a step that [`State::decide`] computed from this state and `entry`.
-    pub(crate) fn apply_step(&mut self, entry: &Entry, Step { placement, time_ms, effect }: Step) -> Outcome {
+    pub(crate) fn apply_step(&mut self, entry: &Entry, step: Step) -> Outcome {
+        let Step { placement, time_ms, effect } = step;
+        assert!(time_ms >= self.time_ms, "entry {} moves the time from {} back to {time_ms}", entry.id, self.time_ms);
+
         self.time_ms = time_ms;
         match effect {
             Effect::Unchanged(outcome) => outcome,
@@ -159,6 +169,7 @@ impl State {
                 if let Some(producer) = producer {
                     Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
                 }
+
                 self.appended_records += u64::from(placement.count);
                 self.appended_end = entry.id.index.saturating_add(1);
                 Outcome::Appended { first_offset: placement.first_offset, count: placement.count }
@@ -169,7 +180,7 @@ impl State {
     /// Applies `command` without an entry, to a copy of a state: shows what the log would do with it.
     ///
     /// # Errors
-    /// If the fold would refuse the command.
+    /// If the state machine would refuse the command.
     pub fn try_out(&mut self, command: Command) -> Result<Outcome, Refusal> {
         self.run(command, EntryId::default())
     }
@@ -177,9 +188,13 @@ impl State {
     fn run(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
         Ok(match command {
             Command::CreateTopic { name, settings } => {
-                Outcome::Topic(self.topics_mut().create(&name, settings)?.into())
+                let created = self.topics_mut().create(&name, settings)?;
+                Outcome::Topic(created.into())
             }
-            Command::SetTopic { topic, change } => Outcome::Topic(self.topics_mut().set(topic, change)?.into()),
+            Command::SetTopic { topic, change } => {
+                let changed = self.topics_mut().set(topic, change)?;
+                Outcome::Topic(changed.into())
+            }
             Command::DeleteTopic { topic } => {
                 let deleted = self.topics_mut().delete(topic)?;
                 let ids: Vec<PartitionId> = deleted.partitions.iter().map(|partition| partition.id).collect();
@@ -190,12 +205,17 @@ impl State {
             }
             Command::Trim(points) => {
                 self.deleted_end = entry.index.saturating_add(1);
-                Outcome::Trimmed(points.into_iter().map(|(id, offset)| self.topics_mut().trim(id, offset)).collect())
+                let mut first_offsets = Vec::with_capacity(points.len());
+                for (partition, offset) in points {
+                    first_offsets.push(self.topics_mut().trim(partition, offset));
+                }
+                Outcome::Trimmed(first_offsets)
             }
             Command::ApplyRetention(points) => {
                 let limits = |id| self.topics.with_settings(id).map(|(_, settings)| settings.limits());
                 let current = points.into_iter().filter(|(id, _, retention)| limits(*id) == Some(*retention));
-                self.run(Command::Trim(current.map(|(id, offset, _)| (id, offset)).collect()), entry)?
+                let trims = current.map(|(id, offset, _)| (id, offset)).collect();
+                self.run(Command::Trim(trims), entry)?
             }
             Command::ContinueAt { partition, offset, expected_offset, fencing_token } => {
                 self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token)?;

@@ -48,7 +48,7 @@ pub struct Topic {
     pub partitions: Arc<[PartitionId]>,
 }
 
-/// A copy of all that the fold knows about a topic.
+/// A copy of all that the state machine knows about a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicInfo {
     pub name: String,
@@ -113,12 +113,12 @@ impl Topics {
         self.partitions.iter().map(|(_, partition)| partition)
     }
 
-    /// The number of topics beside `default`.
+    /// The number of topics besides `default`.
     pub fn created_topics(&self) -> usize {
         self.by_id.len() - 1
     }
 
-    /// The number of partitions beside that of `default`.
+    /// The number of partitions besides that of `default`.
     pub fn created_partitions(&self) -> usize {
         self.partitions.len() - 1
     }
@@ -162,6 +162,7 @@ impl Topics {
         let old = self.extents.get(&id).cloned().unwrap_or_default();
         let Some(partition) = self.partitions.get_mut(&id) else { return false };
         let Some(new) = old.with(partition, relocation, index) else { return false };
+
         partition.relocated_bytes = partition.relocated_bytes.saturating_add(relocation.bytes);
         self.set_extents(id, new);
         true
@@ -181,6 +182,7 @@ impl Topics {
         if self.find(name).is_some() {
             return Err(Refusal::TopicExists);
         }
+
         self.store(self.next_id, Topic { name: name.into(), ..Topic::default() }, change)
     }
 
@@ -188,7 +190,9 @@ impl Topics {
         if id == DEFAULT_PARTITION && change.partitions.is_some_and(|wanted| wanted != 1) {
             return Err(BadTopic::Default.into());
         }
-        self.store(id, self.get(id).ok_or(Refusal::UnknownTopic)?.clone(), change)
+
+        let topic = self.get(id).ok_or(Refusal::UnknownTopic)?.clone();
+        self.store(id, topic, change)
     }
 
     /// Stores `topic` with the change, and creates its new partitions. All checks come before the first effect.
@@ -202,12 +206,15 @@ impl Topics {
         if wanted > TOPIC_PARTITIONS_MAX {
             return Err(BadTopic::TooWide { wanted, max: TOPIC_PARTITIONS_MAX }.into());
         }
-        let new = self.next_id..self.next_id.checked_add(wanted - existing).ok_or(BadTopic::NoIds)?;
+        let next_id = self.next_id.checked_add(wanted - existing).ok_or(BadTopic::NoIds)?;
         topic.settings = topic.settings.changed(change)?;
-        topic.partitions = topic.partitions.iter().copied().chain(new.clone()).collect();
-        self.next_id = new.end;
-        self.partitions
-            .extend(new.map(|new| (new, PartitionState { id: new, topic: id, ..PartitionState::default() })));
+
+        let new_ids = self.next_id..next_id;
+        topic.partitions = topic.partitions.iter().copied().chain(new_ids.clone()).collect();
+        for new_id in new_ids {
+            self.partitions.insert(new_id, PartitionState { id: new_id, topic: id, ..PartitionState::default() });
+        }
+        self.next_id = next_id;
         self.by_name.insert(topic.name.clone(), id);
         self.by_id.insert(id, topic);
         Ok(self.info(id).expect("the topic was just stored"))
@@ -218,6 +225,7 @@ impl Topics {
         if id == DEFAULT_PARTITION {
             return Err(BadTopic::Default.into());
         }
+
         let deleted = self.info(id).ok_or(Refusal::UnknownTopic)?;
         self.by_name.remove(&*deleted.name);
         self.by_id.remove(&id);
@@ -232,6 +240,10 @@ impl Topics {
     /// `bytes` is the length of the batch's frame.
     pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64, timestamp_ms_max: u64) {
         let partition = self.partitions.get_mut(&placement.partition).expect("the fold has just found the partition");
+        let PartitionState { id, first_offset, next_offset, .. } = *partition;
+        assert!(first_offset <= next_offset, "partition {id} starts at {first_offset}, past its end {next_offset}");
+        assert_eq!(placement.first_offset, next_offset, "the batch does not start at the end of partition {id}");
+
         partition.next_offset = placement.next_offset();
         partition.appended_bytes += bytes;
         partition.kept_bytes += bytes;
@@ -245,6 +257,7 @@ impl Topics {
         let partition = self.partitions.get_mut(&id)?;
         self.kept_records -= partition.trim(first_offset);
         let first_offset = partition.first_offset;
+
         if let Some(mut extents) = self.extents_of(id).cloned() {
             extents.trim(first_offset);
             self.set_extents(id, extents);
@@ -259,11 +272,14 @@ impl Topics {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
     ) -> Result<(), Refusal> {
-        let (&PartitionState { next_offset: next, .. }, settings) =
-            self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
+        let (partition, settings) = self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
+        let next = partition.next_offset;
         settings.check_writer(true)?;
         settings.fence.check(fencing_token)?;
-        if let Some(expected) = expected_offset.filter(|expected| *expected != next && offset != next) {
+        if let Some(expected) = expected_offset
+            && expected != next
+            && offset != next
+        {
             return Err(Refusal::ExpectedOffset { expected, next });
         }
         if offset < next {
@@ -273,6 +289,7 @@ impl Topics {
         if offset > NUMBER_MAX / 2 {
             return Err(BadTopic::Offset { offset, max: NUMBER_MAX / 2 }.into());
         }
+
         if offset > next {
             self.trim(id, next);
             let partition = &mut self.partitions[&id];
@@ -291,7 +308,7 @@ impl Topics {
         self
     }
 
-    /// Whether the fold can have computed these decoded topics.
+    /// Whether the state machine can have computed these decoded topics.
     pub(crate) fn is_consistent(&self) -> bool {
         let is_possible = |it: &PartitionState| {
             let is_small = it.next_offset.max(it.appended_bytes) <= NUMBER_MAX && it.id < self.next_id;
@@ -304,6 +321,7 @@ impl Topics {
                 && topic.partitions.is_sorted_by(|a, b| a < b)
                 && topic.partitions.iter().all(is_own)
         };
+
         self.find(DEFAULT_TOPIC) == Some(DEFAULT_PARTITION)
             && self.by_name.len() == self.by_id.len()
             && self.partitions.iter().all(|(id, partition)| *id == partition.id)

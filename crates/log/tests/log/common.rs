@@ -66,7 +66,8 @@ pub fn append(opened: &mut Opened, values: &[&str]) {
 
 /// The values of all records, in order.
 pub fn values(opened: &Opened) -> Vec<String> {
-    let (from, end) = (opened.reader.first_offset_kept(0), opened.writer.state().default_partition().next_offset);
+    let from = opened.reader.first_offset_kept(0);
+    let end = opened.writer.state().default_partition().next_offset;
     let mut out = Vec::new();
     loop {
         let read = opened.reader.values(0, from + out.len() as u64, end, 3, 64).unwrap();

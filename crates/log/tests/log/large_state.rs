@@ -39,7 +39,9 @@ fn states(disk: &SimDisk) -> Vec<PathBuf> {
 fn two_records_in_each_partition() -> SimDisk {
     let disk = SimDisk::new(1);
     let mut log = wide_log(&disk, &config());
-    (1..=PARTITIONS).chain(1..=PARTITIONS).for_each(|partition| write_record(&mut log, partition, 0));
+    for partition in (1..=PARTITIONS).chain(1..=PARTITIONS) {
+        write_record(&mut log, partition, 0);
+    }
     disk
 }
 
@@ -71,7 +73,9 @@ fn a_damaged_offset_table_hides_no_record() {
         for state in states(&disk).iter().skip(1).step_by(2) {
             disk.open(state, OpenMode::ReadWrite).unwrap().write_all_at(&[0x55; 36], position).unwrap();
         }
-        (1..=PARTITIONS).for_each(|partition| assert_readable(&log, partition));
+        for partition in 1..=PARTITIONS {
+            assert_readable(&log, partition);
+        }
     }
 }
 

@@ -124,7 +124,8 @@ fn damage_in_a_newest_segment_without_entries_is_found_and_repaired() {
 #[test]
 fn a_flipped_bit_anywhere_is_found_and_repaired_under_the_reader() {
     let peer = peer();
-    let (mut found, mut needless) = (0, 0);
+    let mut found = 0;
+    let mut needless = 0;
     for file in files(&in_use().disk) {
         let length = in_use().disk.cached_bytes(&file).unwrap().len() as u64;
         for position in (0..length).step_by(3) {

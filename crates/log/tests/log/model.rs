@@ -197,7 +197,7 @@ impl World {
                 if self.disk.is_down() {
                     return (self.model.synced, before);
                 }
-                let topics = self.fold(before).state.topics;
+                let topics = self.state_after(before).state.topics;
                 let points = topics.partitions().map(|it| (it.id, it.next_offset.saturating_sub(u64::from(*behind))));
                 let command =
                     entry(self.model.term, before as u64, Kind::Command, Command::Trim(points.collect()).encode());
@@ -213,7 +213,7 @@ impl World {
                 let committed = longest as u64 - 1;
                 self.model.committed = Some(committed);
                 self.log().writer.set_committed(committed);
-                let topics = self.fold(longest).state.topics;
+                let topics = self.state_after(longest).state.topics;
                 if let Some(checkpoint) = self.log().reader.checkpoint_for_trim(&topics, committed).unwrap() {
                     for before in checkpoint.state.topics.partitions() {
                         assert!(before.next_offset <= topics.partition(before.id).unwrap().first_offset);
@@ -236,7 +236,7 @@ impl World {
             Op::Reopen | Op::Kill | Op::PowerLoss { .. } => {
                 self.opened = None;
                 let survives = match op {
-                    // A start can crash. After a successful start, all entries are durable.
+                    // Recovery can crash. After a successful start, all entries are durable.
                     Op::Reopen => {
                         let reopened = reopen(&self.disk, &self.config).is_ok();
                         assert!(reopened || self.disk.is_down());
@@ -263,7 +263,7 @@ impl World {
     }
 
     fn entry(&self, index: u64, sizes: &[u16]) -> Entry {
-        // The fold refuses the batches for the partitions 1 and 2 until one of these entries creates them.
+        // The state machine refuses the batches for the partitions 1 and 2 until one of these entries creates them.
         if index % 16 == 3 {
             let settings = TopicChange { partitions: Some(2), ..TopicChange::default() };
             return entry(
@@ -289,13 +289,13 @@ impl World {
         Entry { time_ms: 1_000 + index * 7 - index % 5 * 20, ..entry(self.model.term, index, kind, payload) }
     }
 
-    /// The fold over the first `count` entries.
-    fn fold(&self, count: usize) -> Checkpoint {
-        let mut fold = Checkpoint::default();
+    /// The state after the first `count` entries.
+    fn state_after(&self, count: usize) -> Checkpoint {
+        let mut checkpoint = Checkpoint::default();
         for entry in &self.model.entries[..count] {
-            fold.apply(entry).unwrap();
+            checkpoint.apply(entry).unwrap();
         }
-        fold
+        checkpoint
     }
 
     /// Opens the log again, and checks that its length is within the limits. The model takes over this length.
@@ -307,7 +307,7 @@ impl World {
         assert!(opened.recovered.committed.map(|id| id.index) <= self.model.committed);
         let checkpoint = &opened.recovered.checkpoint;
         assert!(checkpoint.last.map(|id| id.index) <= opened.recovered.committed.map(|id| id.index));
-        assert_eq!(*checkpoint, self.fold(checkpoint.next_index() as usize));
+        assert_eq!(*checkpoint, self.state_after(checkpoint.next_index() as usize));
         self.model.entries.truncate(found);
         self.model.synced = found;
         // The writer does not remember the committed index over a restart.
@@ -317,14 +317,14 @@ impl World {
     }
 
     fn check(&mut self) {
-        let fold = self.fold(self.model.entries.len());
+        let checkpoint = self.state_after(self.model.entries.len());
         let opened = self.opened.as_ref().unwrap();
         let first = opened.reader.first_index();
         assert!(first <= self.model.purgeable);
         assert_eq!(opened.writer.last(), self.model.entries.last().map(|entry| entry.id));
         let read = opened.reader.entries(first, u64::MAX, usize::MAX).unwrap();
         assert_eq!(read.len(), self.model.entries.len() - first as usize);
-        let mut before = self.fold(first as usize);
+        let mut before = self.state_after(first as usize);
         let mut records = [const { Vec::new() }; 3];
         for (read, entry) in read.iter().zip(&self.model.entries[first as usize..]) {
             let placement = before.state.decide(entry).unwrap().placement;
@@ -339,8 +339,8 @@ impl World {
                 );
             }
         }
-        assert_eq!(before, fold);
-        for (partition, records) in fold.state.topics.partitions().zip(records) {
+        assert_eq!(before, checkpoint);
+        for (partition, records) in checkpoint.state.topics.partitions().zip(records) {
             for (at, (offset, _)) in records.iter().enumerate() {
                 let count = if at == 0 { records.len() } else { 2.min(records.len() - at) };
                 let found =

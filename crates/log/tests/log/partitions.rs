@@ -11,7 +11,7 @@ const THIN: u32 = 1;
 const EXTENTS_MAX: usize = 25_000;
 const LAST: u64 = 60;
 
-/// Each segment has ten entries, and a start checks only the last two.
+/// Each segment has ten entries, and recovery checks only the last two.
 pub fn config() -> Config {
     Config { segment_bytes_max: 1 << 20, index_rows_max: 10, start_check_bytes_max: 0, ..tiny() }
 }
@@ -106,7 +106,8 @@ fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known(
 /// Relocates the live records of the oldest segment, and purges, until the first `until` entries are gone.
 fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
     while log.reader.first_index() < until {
-        let (topics, index) = (log.writer.state().topics.clone(), log.reader.next_index() - 1);
+        let topics = log.writer.state().topics.clone();
+        let index = log.reader.next_index() - 1;
         if let Some(start) = log.reader.checkpoint_for_trim(&topics, index).unwrap() {
             log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
             continue;
@@ -134,7 +135,9 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
         write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 1)]).encode());
         let before = read(&log);
         for until in [10, 60, 70, 90] {
-            (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+            for _ in 0..20 {
+                write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+            }
             relocate(&mut log, until, bytes_max);
             assert_eq!(read(&log), before, "{until}");
             assert_eq!(read(&reopen(&disk, &config()).unwrap()), before, "{until}");
@@ -147,12 +150,15 @@ fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
     let (_, mut log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());
-    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    for _ in 0..20 {
+        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+    }
     relocate(&mut log, LAST, 1 << 20);
     // The offsets 0..2 and 2..4 are two extents.
     let points = [0, 1].map(|first_offset| {
         write(&mut log, Kind::Command, Command::Trim(vec![(THIN, first_offset)]).encode());
-        let (location, index) = (log.writer.state().topics.location(THIN), log.reader.next_index() - 1);
+        let location = log.writer.state().topics.location(THIN);
+        let index = log.reader.next_index() - 1;
         log.reader.size_point(&partition(&log, THIN), &location, index, 3 * record_bytes).unwrap()
     });
     assert_eq!(points, [2, 1]);
@@ -166,7 +172,9 @@ fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
     }
     let until = log.reader.next_index();
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
-    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    for _ in 0..20 {
+        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+    }
     relocate(&mut log, until, 1 << 20);
     let read = log.reader.batches(log.writer.state().topics.location(THIN), 4, 8, 60_000).unwrap();
     assert_eq!(read.iter().map(|stored| stored.batch.bytes().is_unique()).collect::<Vec<_>>(), [true; 3]);
@@ -182,7 +190,9 @@ fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_th
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
     let move_all = |log: &mut Opened| {
         let until = log.reader.next_index();
-        (0..20).for_each(|_| write(log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+        for _ in 0..20 {
+            write(log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+        }
         relocate(log, until, 1 << 20);
     };
     move_all(&mut log);
@@ -207,7 +217,9 @@ fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
     write(&mut log, Kind::Records, Append { partition: THIN, ..vec!["the only copy".into()].into() }.encode());
     let until = log.reader.next_index();
     write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
-    (0..20).for_each(|_| write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode()));
+    for _ in 0..20 {
+        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+    }
     relocate(&mut log, until, 1 << 20);
     let store = stores(&disk).pop().unwrap();
     let position = crate::common::position_of(&disk, &store, "the only copy");
@@ -237,7 +249,8 @@ fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the
         log.writer.sync().unwrap();
     };
     let needs = |log: &Opened| {
-        let (topics, last) = (&log.writer.state().topics, log.reader.next_index() - 1);
+        let topics = &log.writer.state().topics;
+        let last = log.reader.next_index() - 1;
         log.reader.space(topics, last, EXTENTS_MAX, &mut Default::default()).unwrap().needs
     };
     let relocate = |log: &mut Opened, needs: Vec<Need>, bytes_max| {

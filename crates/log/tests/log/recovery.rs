@@ -1,4 +1,4 @@
-//! Tests of a start: one test for each state in which it can find the files.
+//! Tests of recovery: one test for each state in which it can find the files.
 
 use crate::common::{append, checkpoint_in, dir, entry, position_of, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
@@ -224,7 +224,7 @@ fn a_lost_state_is_computed_again() {
 
 #[test]
 fn a_lost_state_is_computed_again_also_where_nothing_else_is_checked_at_start() {
-    // The start must read the previous segment, although it checks nothing else there.
+    // Recovery must read the previous segment, although it checks nothing else there.
     let given: Vec<String> = (0..40).map(|number| number.to_string()).collect();
     let given: Vec<&str> = given.iter().map(String::as_str).collect();
     let (disk, opened) = log_of(&given);
@@ -285,7 +285,7 @@ fn a_log_that_is_shorter_than_at_its_last_sync_has_lost_its_end() {
             disk.power_loss(1);
         }
         drop(opened);
-        // A start that is interrupted does not write the mark again.
+        // An interrupted recovery does not write the mark again.
         drop(reopen(&disk, &Config::default()).unwrap());
         let store = stores(&disk).pop().unwrap();
         let file = disk.open(&store, OpenMode::ReadWrite).unwrap();
@@ -312,7 +312,8 @@ fn a_flipped_bit_in_the_mark_does_not_hide_a_lost_end() {
     let mut opened = reopen(&disk, &Config::default()).unwrap();
     append(&mut opened, &["kept", "lost"]);
     drop(opened);
-    let (store, mark) = (stores(&disk).pop().unwrap(), dir().join("synced_to"));
+    let store = stores(&disk).pop().unwrap();
+    let mark = dir().join("synced_to");
     disk.open(&store, OpenMode::ReadWrite).unwrap().set_len(position_of(&disk, &store, "lost")).unwrap();
     let sound = disk.cached_bytes(&mark).unwrap();
     for position in 0..sound.len() {
@@ -422,7 +423,7 @@ fn a_damaged_state_is_not_computed_from_a_damaged_segment() {
     drop(opened);
     disk.crash_process();
     let stores = stores(&disk);
-    // The start reads the state of the last segment but one, and would read the segment before only because of it.
+    // Recovery reads the state of the last segment but one, and would read the segment before only because of it.
     let [.., damaged, last_but_one, _] = &stores[..] else { panic!("{stores:?}") };
     disk.corrupt(&last_but_one.with_extension("state"), 20, 1);
     disk.corrupt(damaged, seedlog_log::format::STORE_HEADER_BYTES + 50, 1);
@@ -435,7 +436,7 @@ fn a_damaged_state_is_not_computed_from_a_damaged_segment() {
 }
 
 #[test]
-fn a_purged_log_starts_where_it_was_told_and_its_fold_goes_on() {
+fn a_purged_log_starts_where_it_was_told_and_its_state_continues() {
     let (disk, opened, last) = purged_log();
     let kept = values(&opened);
     assert_eq!(kept.last().unwrap(), "k");

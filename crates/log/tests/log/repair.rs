@@ -115,7 +115,8 @@ fn a_flipped_bit_at_an_odd_position_is_repaired() {
 }
 
 fn flip_each_tenth_byte_from(first: u64) {
-    let (mut repaired, mut unknown) = (0, 0);
+    let mut repaired = 0;
+    let mut unknown = 0;
     let peer = peer();
     for file in segment_files(&log()) {
         let length = log().cached_bytes(&file).unwrap().len() as u64;
@@ -279,7 +280,8 @@ fn a_damaged_log_serves_its_sound_entries() {
     let gap = report(&disk).missing.remove(0);
     assert_eq!(gap.before, Some(peer[&(gap.from - 1)].id));
     let source = EntrySource::new(Arc::new(disk), &dir(), &tiny()).unwrap();
-    let (mut served, mut next) = (Vec::new(), 0);
+    let mut served = Vec::new();
+    let mut next = 0;
     loop {
         let entries = source.entries(next, gap.from + 3, 20).unwrap();
         let Some(last) = entries.last() else { break };

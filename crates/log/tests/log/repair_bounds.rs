@@ -34,7 +34,7 @@ fn a_log_whose_end_cannot_be_read_is_not_repaired_and_loses_nothing() {
         assert!(!diagnose(&disk, &dir(), &config).unwrap().end_unknown);
         assert!(disk.break_sector(newest, position));
         assert!(diagnose(&disk, &dir(), &config).unwrap().end_unknown, "sector at {position}");
-        for start in [None, Some(fold(&peer, 25))] {
+        for start in [None, Some(state_after(&peer, 25))] {
             let refused =
                 repair(&disk, &dir(), &config, &RepairPlan { copies: peer.clone(), start, ..RepairPlan::default() });
             assert!(matches!(refused, Err(OpenError::Io { what: "read", .. })), "{refused:?}");
@@ -114,7 +114,7 @@ fn entries_that_all_peers_have_trimmed_are_not_needed_any_more() {
         for starts_at in gap.from + 1..length + 3 {
             let disk = damaged_log();
             // Missing entries after the new start are still needed.
-            let start = fold(&peer, starts_at.min(length));
+            let start = state_after(&peer, starts_at.min(length));
             let start = Checkpoint { last: Some(EntryId { term: 1, index: starts_at - 1 }), ..start };
             let plan = RepairPlan { start: Some(start.clone()), ..RepairPlan::default() };
             repair(&disk, &dir(), &tiny(), &plan).unwrap();
@@ -170,11 +170,11 @@ fn the_start_of_a_trimmed_log_is_known_although_its_first_segment_is_lost() {
     }
 }
 
-/// The fold over the peer's entries before `index`.
-fn fold(peer: &BTreeMap<u64, Entry>, index: u64) -> Checkpoint {
-    let mut fold = Checkpoint::default();
+/// The state after the peer's entries before `index`.
+fn state_after(peer: &BTreeMap<u64, Entry>, index: u64) -> Checkpoint {
+    let mut checkpoint = Checkpoint::default();
     for entry in peer.range(..index).map(|(_, entry)| entry) {
-        fold.apply(entry).unwrap();
+        checkpoint.apply(entry).unwrap();
     }
-    fold
+    checkpoint
 }

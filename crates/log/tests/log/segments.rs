@@ -26,7 +26,8 @@ fn reopen(disk: &Arc<TestDisk>, root: &Path, config: &Config) -> Opened {
 
 /// A log with the records "0", "1" and so on, in segments of up to six entries.
 fn log_of(records: usize, config: &Config) -> Log {
-    let (root, disk) = (tempfile::tempdir().unwrap(), Arc::<TestDisk>::default());
+    let root = tempfile::tempdir().unwrap();
+    let disk = Arc::<TestDisk>::default();
     let mut opened = reopen(&disk, root.path(), config);
     for number in 0..records {
         append(&mut opened, &[&number.to_string()]);
@@ -252,7 +253,8 @@ fn a_small_batch_does_not_keep_the_bytes_that_were_read_after_it() {
 fn kept_by_a_log_of(segments: usize) -> isize {
     const SEGMENT_BYTES: u64 = 64 << 20;
     let config = Config { index_rows_max: 1, start_check_bytes_max: 0, open_segments_max: 8, ..tiny() };
-    let (root, disk) = (tempfile::tempdir().unwrap(), Arc::<TestDisk>::default());
+    let root = tempfile::tempdir().unwrap();
+    let disk = Arc::<TestDisk>::default();
     let mut opened = reopen(&disk, root.path(), &config);
     for index in 0..segments as u64 {
         // Many topics make the states large.
@@ -279,7 +281,8 @@ fn kept_by_a_log_of(segments: usize) -> isize {
 
 #[test]
 fn a_closed_segment_takes_less_than_a_hundred_bytes_of_memory() {
-    let (few, many) = (300, 1_500);
+    let few = 300;
+    let many = 1_500;
     let for_each = (kept_by_a_log_of(many) - kept_by_a_log_of(few)) / (many - few) as isize;
     assert!((1..100).contains(&for_each), "{for_each} bytes for each segment");
 }
@@ -289,7 +292,8 @@ fn a_closed_segment_takes_less_than_a_hundred_bytes_of_memory() {
 fn a_write_batch_with_short_and_long_payloads_of_each_padding_is_read_back() {
     let written: Vec<String> = (3990..4060).flat_map(|length| ["x".repeat(length), length.to_string()]).collect();
     let entries: Vec<_> = (0..).zip(&written).map(|(index, value)| records(1, index, &[value])).collect();
-    let (root, disk) = (tempfile::tempdir().unwrap(), Arc::<TestDisk>::default());
+    let root = tempfile::tempdir().unwrap();
+    let disk = Arc::<TestDisk>::default();
     let mut opened = reopen(&disk, root.path(), &tiny());
     opened.writer.write(&entries).unwrap();
     opened.writer.sync().unwrap();

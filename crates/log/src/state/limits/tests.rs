@@ -78,10 +78,14 @@ fn topics_and_partitions_count_with_those_of_pending_entries() {
 #[test]
 fn new_producers_are_refused_first_and_only_idle_ones_make_room() {
     let mut leader = Leader::new();
-    (1..=6).for_each(|id| leader.write(id, 0, 0).unwrap());
+    for id in 1..=6 {
+        leader.write(id, 0, 0).unwrap();
+    }
     assert_eq!(leader.write(7, 0, 0), Err(Refusal::ProducerLimit { bytes: 1120, max: 960 }));
     assert!(leader.run(Command::RegisterProducer { id: 7 }).is_err());
-    (1..=2).for_each(|partition| leader.write(1, partition, 0).unwrap());
+    for partition in 1..=2 {
+        leader.write(1, partition, 0).unwrap();
+    }
     assert_eq!(leader.write(1, 3, 0), Err(Refusal::ProducerLimit { bytes: 1344, max: 1280 }));
 
     leader.run(Command::CountTime { term: 0, ms: 100 }).unwrap();

@@ -20,8 +20,8 @@ pub struct TopicChange {
     pub configs: BTreeMap<ConfigKey, ConfigChange>,
 }
 
-/// A change of one of Kafka's settings. The proposing node has checked and normalized the value. The fold does not
-/// check it again, so that versions with different ranges compute the same state.
+/// A change of one of Kafka's settings. The proposing node has checked and normalized the value. The state machine does
+/// not check it again, so that versions with different ranges compute the same state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigChange {
     Set(String),
@@ -47,6 +47,7 @@ impl TopicChange {
         if bytes > MIRROR_OF_BYTES_MAX {
             return Err(BadTopic::MirrorSource { bytes, max: MIRROR_OF_BYTES_MAX }.into());
         }
+
         let values = self.configs.values().filter_map(|change| match change {
             ConfigChange::Set(value) | ConfigChange::Append(value) | ConfigChange::Subtract(value) => Some(value),
             ConfigChange::Reset => None,
@@ -92,7 +93,9 @@ impl From<Vec<StoredChange>> for TopicChange {
                 StoredChange::FencingToken(token) => change.fencing_token = Some(token),
                 StoredChange::TokenRequired(is_required) => change.token_required = Some(is_required),
                 StoredChange::MirrorOf(source) => change.mirror_of = Some(source),
-                StoredChange::Config(key, config) => drop(change.configs.insert(key, config)),
+                StoredChange::Config(key, config) => {
+                    change.configs.insert(key, config);
+                }
             }
         }
         change

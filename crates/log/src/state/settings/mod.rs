@@ -50,11 +50,11 @@ pub struct WriteLimits {
     pub timestamp_after_ms_max: Option<i64>,
 }
 
-/// The fencing token of a topic. The fold refuses batches with an older token.
+/// The fencing token of a topic. The state machine refuses batches with an older token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Fence {
     pub token: u64,
-    /// The fold also refuses batches without a token.
+    /// The state machine also refuses batches without a token.
     pub required: bool,
 }
 
@@ -112,7 +112,7 @@ impl Settings {
         if self.cleanup().deletes { self.retention() } else { Retention::default() }
     }
 
-    /// Whether Kafka's clients get the append time as the timestamp of a record. The other APIs give both times.
+    /// Whether Kafka clients get the append time as the timestamp of a record. The other APIs give both times.
     pub fn shows_append_time(&self) -> bool {
         self.value(ConfigKey::TimestampType) == table::APPEND_TIME
     }
@@ -175,10 +175,13 @@ impl Settings {
 
     /// Either a mirror writes the topic or other programs do.
     pub(crate) fn check_writer(&self, is_mirror: bool) -> Result<(), Refusal> {
-        match (is_mirror, self.mirror_of.is_empty()) {
-            (true, true) => Err(Refusal::NotMirrored),
-            (false, false) => Err(Refusal::Mirrored),
-            _ => Ok(()),
+        let is_mirrored = !self.mirror_of.is_empty();
+        if is_mirror && !is_mirrored {
+            return Err(Refusal::NotMirrored);
         }
+        if !is_mirror && is_mirrored {
+            return Err(Refusal::Mirrored);
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the fold. They write entries and outcomes as short words: `check("entries", "outcomes")`.
+//! Tests of the state machine. They write entries and outcomes as short words: `check("entries", "outcomes")`.
 
 use super::*;
 use crate::{Conditions, ConfigKey, TopicChange};
@@ -8,10 +8,10 @@ use seedlog_records::Batch;
 /// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~` comes from a mirror, `*` may
 /// start at any sequence.
 ///
-/// Commands: `+p` registers the producer `p`. `new-a3` creates the topic `a` with three partitions, `grow4` gives a topic
-/// four, and `delete` deletes it. `fence3` sets the token, and `fence3!` also requires one. `mirrorX` sets the source of
-/// the mirror. `trim4` trims before offset 4, and `skip4` continues there. `count5` is a time count of 5 ms, and `raise2`
-/// raises the feature level to 2. With `@0` these two began in term 0; all entries are of term 1.
+/// Commands: `+p` registers the producer `p`. `new-a3` creates the topic `a` with three partitions, `grow4` gives a
+/// topic four, and `delete` deletes it. `fence3` sets the token, and `fence3!` also requires one. `mirrorX` sets the
+/// source of the mirror. `trim4` trims before offset 4, and `skip4` continues there. `count5` is a time count of 5 ms,
+/// and `raise2` raises the feature level to 2. With `@0` these two began in term 0; all entries are of term 1.
 ///
 /// The last suffix `/2` names the partition or topic with the id 2 instead of 0.
 fn entry(index: u64, word: &str) -> Entry {
@@ -34,8 +34,10 @@ fn command(word: &str, id: u32) -> Option<Command> {
     let (rest, fencing_token) = suffix(rest, '#');
     let (rest, expected_offset) = suffix(rest, '=');
     let (rest, term) = suffix(rest, '@');
-    let (term, number) = (term.unwrap_or(1), rest.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or(0));
-    let (set, same) = (|change| Command::SetTopic { topic: id, change }, TopicChange::default());
+    let term = term.unwrap_or(1);
+    let number = rest.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or(0);
+    let set = |change| Command::SetTopic { topic: id, change };
+    let same = TopicChange::default();
     let grown = TopicChange { partitions: Some(number as u32), ..TopicChange::default() };
     Some(match verb {
         "+" => Command::RegisterProducer { id: rest.as_bytes()[0].into() },
@@ -52,7 +54,8 @@ fn command(word: &str, id: u32) -> Option<Command> {
 }
 
 fn append(word: &str, partition: u32) -> Append {
-    let (mirror, any_start) = (word.ends_with('~'), word.ends_with('*'));
+    let mirror = word.ends_with('~');
+    let any_start = word.ends_with('*');
     let (word, fencing_token) = suffix(word.trim_end_matches(['~', '*']), '#');
     let (word, expected_offset) = suffix(word, '=');
     let (word, epoch) = suffix(word, '^');
@@ -128,10 +131,10 @@ fn a_producer_is_registered_once_and_starts_at_sequence_0_in_each_partition() {
 }
 
 #[test]
-fn a_kafka_client_starts_at_any_sequence_only_where_the_fold_has_lost_track_of_it() {
+fn a_kafka_client_starts_at_any_sequence_only_where_the_state_machine_has_lost_track_of_it() {
     check("r@7:2* r@7:2* r@9:1* r@11:1* r@3:1*", "at0 again0 at2 gap>10 gap>10");
     check("p@1:1* p@0:1* p@2:1*", "gap>0 at0 gap>1");
-    // The fold has learnt the id from a batch, and may have forgotten its earlier ones in each partition.
+    // The state machine has learnt the id from a batch, and may have forgotten its earlier ones in each partition.
     check("new-a1 r@7:1* r@4:1/1 r@4:1*/1", "/1 at0 ProducerForgotten at0");
     // The client does not know that the topic was created again.
     check("new-a1 p@0:1/1 delete/1 new-a1 q@1:1*/2 p@1:1/2 p@1:1*/2 p@1:1*", "/1 at0 /1 /2 gap>0 gap>0 at0 gap>0");
