@@ -66,8 +66,8 @@ impl Admission {
         Admission { level: decoded.level(), purpose }
     }
 
-    /// Whether the entry needs neither the memory of records nor free disk space. The reserve of the disk exists so that
-    /// an operator can delete records on a full disk. Nothing that a producer or a consumer causes may use it.
+    /// Whether the entry needs neither the memory of records nor free disk space. The reserve of the disk exists so
+    /// that an operator can delete records on a full disk. Nothing that a producer or a consumer causes may use it.
     pub fn may_use_reserve(self) -> bool {
         !matches!(self.purpose, Some(Purpose::Records | Purpose::Freeing))
     }

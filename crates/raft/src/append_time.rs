@@ -1,5 +1,5 @@
 //! The append time of new entries. It follows the clocks of a majority of the voters, so that one wrong clock does not
-//! change the log's time. The answers of the other voters carry the time of their clocks.
+//! change the log's time. The responses of the other voters carry the time of their clocks.
 
 use crate::late_clock::TOLERATED_MS;
 use crate::monitor::Monitor;
@@ -30,6 +30,7 @@ impl Node {
                  caught up. No record is lost. If the clock is wrong, set it"
             );
         }
+
         let Some(majority_ms) = self.majority_clock(own_ms) else { return own_ms };
         if let Some(ahead_ms) = self.group.late_majority.newly_behind(majority_ms, own_ms) {
             tracing::warn!(

@@ -2,7 +2,8 @@
 //! time.
 //!
 //! A caller's memory becomes free when the caller gives up, but its entry stays in the queue to the other nodes.
-//! Without this limit, writers that are faster than the network would make the queue longer until every write times out.
+//! Without this limit, writers that are faster than the network would make the queue longer until every write times
+//! out.
 //!
 //! The limit follows from Little's law: if an entry with `n` bytes in the queue took the time `t`, the queue may have
 //! `n * target / t` bytes.
@@ -58,7 +59,11 @@ impl Backlog {
         let fitting = (queued_bytes as f64 * self.target.div_duration_f64(took)) as usize;
         let fitting = fitting.clamp(LIMIT_LEAST.min(self.bytes_max / 8), self.bytes_max);
         // A short queue that is fast does not show how long the queue may be.
-        if took > self.target { self.limit.store(fitting, Relaxed) } else { _ = self.limit.fetch_max(fitting, Relaxed) }
+        if took > self.target {
+            self.limit.store(fitting, Relaxed);
+        } else {
+            self.limit.fetch_max(fitting, Relaxed);
+        }
     }
 }
 

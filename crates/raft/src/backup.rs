@@ -16,9 +16,9 @@ pub enum BackupPart {
 }
 
 impl Node {
-    /// The index after the last entry that a backup gets, and whether the leader has confirmed that the entries before it
-    /// include all records that were acknowledged before this call. Without a leader, the backup gets what this node has
-    /// applied.
+    /// The index after the last entry that a backup gets, and whether the leader has confirmed that the entries before
+    /// it include all records that were acknowledged before this call. Without a leader, the backup gets what this node
+    /// has applied.
     ///
     /// # Errors
     /// If the node stops, or if the cluster has removed it.
@@ -33,8 +33,8 @@ impl Node {
     }
 
     /// Entries of `from..end` from its start on. `end` must come from [`Node::backup_end`], so that all of them are
-    /// committed. With `is_compared`, the first entry has its exact append time, which tells two histories apart even if
-    /// the entry is blank.
+    /// committed. With `is_compared`, the first entry has its exact append time, which tells two histories apart even
+    /// if the entry is blank.
     ///
     /// # Errors
     /// If an entry is damaged and no peer has it, or the node stops.
@@ -48,8 +48,10 @@ impl Node {
                     checkpoint: budget::pieces(start).await,
                 });
             }
+
             // The read continues if its caller stops waiting, so a task holds the permit until the read ends.
-            let (permit, node) = (self.read_permit().await, self.clone());
+            let permit = self.read_permit().await;
+            let node = self.clone();
             let read = spawn(async move { (node.backup_entries(from..end, is_compared).await, permit) });
             let read = read.await.map_err(|ended| ended.to_string())?.0;
             match read {

@@ -31,7 +31,7 @@ struct Running {
 
 impl Node {
     /// # Errors
-    /// If this node does not lead, or stops to lead before the answer.
+    /// If this node does not lead, or stops leading before the response.
     pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
         let answer = self.group.coordinator.push(request)?;
         let response = answer.await.map_err(|_| ReadError::NotLeader { leader: None })?;
@@ -51,13 +51,15 @@ impl Node {
 
 /// The caller drops this future when the node stops.
 pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
-    let (mut running, mut tick_at) = (None::<Running>, clock::now());
+    let mut running: Option<Running> = None;
+    let mut tick_at = clock::now();
     loop {
         let is_idle = running.as_ref().is_none_or(|running| running.coordinator.is_idle());
         let tick = async {
             node.progress().wait_for(|applied| applied.has_groups || !is_idle).await;
             clock::sleep_until(tick_at).await;
         };
+
         let event = select! {
             Some(proposed) = async { running.as_mut()?.proposals.next().await } => proposed,
             () = tick => Event::Tick,
@@ -66,6 +68,7 @@ pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
         if matches!(event, Event::Tick) {
             tick_at = clock::now() + TICK;
         }
+
         let term = node.coordinated_term();
         if running.as_ref().map(|running| running.term) != term {
             running = term.map(|term| Running::new(&node, term));
@@ -110,9 +113,13 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
         tracing::debug!(group, generation = next.number, members = next.members.len(), "a generation begins");
     }
     let draft = Command::Group { name: group.clone(), change }.into();
-    let outcome: Result<_, ProduceError> = async { node.propose_here(None, &draft).await?.applied().await }.await;
+    let outcome = match node.propose_here(None, &draft).await {
+        Ok(pending) => pending.applied().await.map(|applied| applied.outcome),
+        Err(error) => Err(error),
+    };
+
     let result = match outcome {
-        Ok((_, Outcome::Refused(Refusal::Group(refusal)))) | Err(ProduceError::Refused(Refusal::Group(refusal))) => {
+        Ok(Outcome::Refused(Refusal::Group(refusal))) | Err(ProduceError::Refused(Refusal::Group(refusal))) => {
             Proposed::Refused(refusal)
         }
         Ok(_) => Proposed::Applied,

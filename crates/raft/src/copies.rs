@@ -32,13 +32,16 @@ pub async fn refuse(
     let Some(joined_at) = joined_at.filter(|joined_at| *joined_at != config.rpc_addr) else { return Ok(()) };
     let path = dir.join("moved_to");
     let read = {
-        let (disk, path) = (disk.clone(), path.clone());
+        let disk = disk.clone();
+        let path = path.clone();
         blocking(move || atomic_file::read(&*disk, &path, MAGIC)).await
     };
+
     let moved_to = read.ok().flatten().map(|text| String::from_utf8_lossy(&text).into_owned());
     if moved_to.as_ref() == Some(&config.rpc_addr) {
         return Ok(());
     }
+
     let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
     for rpc_addr in moved_to.into_iter().chain([joined_at]) {
         let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.patience());
@@ -47,6 +50,7 @@ pub async fn refuse(
             return Err(StartError::Copied { rpc_addr });
         }
     }
+
     let rpc_addr = config.rpc_addr.clone();
     if let Err(error) = blocking(move || atomic_file::replace(&*disk, &path, MAGIC, rpc_addr.as_bytes())).await {
         tracing::warn!(%error, "cannot note the new address of this node, so a copy of it would not find the original");

@@ -22,12 +22,13 @@ impl Monitor {
     /// # Errors
     /// If the length of a file cannot be read.
     pub async fn disk_use(&self) -> Result<DiskUse, ReadError> {
-        let (reader, space) = (self.node.log_store().reader().clone(), self.node.disk_space().clone());
+        let reader = self.node.log_store().reader().clone();
+        let space = self.node.disk_space().clone();
         let turn = self.node.group.process.measuring.clone().lock_owned().await;
         let (segments, bytes, free_bytes, _) =
             blocking(move || (reader.segments(), reader.bytes(), space.measure(), turn)).await;
-        let (reserved_bytes, reserve_bytes) =
-            (self.node.disk_space().reserved_bytes(), self.node.disk_space().reserve_bytes());
+        let reserved_bytes = self.node.disk_space().reserved_bytes();
+        let reserve_bytes = self.node.disk_space().reserve_bytes();
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
     }
 

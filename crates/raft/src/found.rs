@@ -1,4 +1,4 @@
-//! Founds a new cluster that goes on with the log of an old one.
+//! Founds a new cluster that continues the log of an old one.
 
 use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, Vote, encode_membership};
@@ -48,12 +48,15 @@ pub fn found_cluster(
     let config = Config { create: false, salt, owner: founder, ..Config::default() };
     let mut log = seedlog_log::open(disk.clone(), dir, config)?.writer;
 
-    // The node may have got the start of its log from the leader, and not yet the relocations that this start relies on.
+    // The node may have got the start of its log from the leader, and not yet the relocations that this start relies
+    // on.
     log.write(log.trim_of_lacking().as_slice())?;
     log.sync()?;
+
     let last = log.last();
     let id = EntryId { term: last.map_or(0, |last| last.term) + 1, index: last.map_or(0, |last| last.index + 1) };
     VoteFile::new(disk.clone(), dir, founder).save(&Vote::new(id.term, founder.node_id)).map_err(FoundError::Vote)?;
+
     let me = Peer { name: name.to_owned(), rpc_addr: rpc_addr.to_owned(), level: FeatureLevel::SUPPORTED };
     let membership = encode_membership(&Membership::from(BTreeMap::from([(founder.node_id, me)])));
     let mut entries = vec![Entry { id, kind: Kind::Membership, time_ms: 0, payload: membership.into() }];
@@ -66,13 +69,13 @@ pub fn found_cluster(
 }
 
 /// The entries after `last` that remove the members of all groups. A running member has its position in the old
-/// cluster's history. It must join again and start at the committed offsets, because Kafka's clients cannot notice
+/// cluster's history. It must join again and start at the committed offsets, because Kafka clients cannot notice
 /// another cluster.
 fn ends_of_generations(state: &State, last: EntryId) -> Vec<Entry> {
     let with_members = state.groups.iter().filter(|(_, group)| !group.generation().members.is_empty());
     let end = |((name, group), index): ((&str, &Group), u64)| {
-        let (number, protocol_type) =
-            (group.generation().number.wrapping_add(1), group.generation().protocol_type.clone());
+        let number = group.generation().number.wrapping_add(1);
+        let protocol_type = group.generation().protocol_type.clone();
         let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
         let payload = Command::Group { name: name.to_owned(), change }.encode().into();
         Entry { id: EntryId { index, ..last }, kind: Kind::Command, time_ms: state.time_ms, payload }

@@ -1,7 +1,7 @@
 //! A new cluster waits for its founders.
 //!
-//! The first founder creates the cluster as its only voter, and would acknowledge records that only its own disk has. So
-//! no leader accepts writes before the cluster has enough voters.
+//! The first founder creates the cluster as its only voter, and would acknowledge records that only its own disk has.
+//! So no leader accepts writes before the cluster has enough voters.
 
 use crate::node::Node;
 use openraft::async_runtime::WatchReceiver as _;

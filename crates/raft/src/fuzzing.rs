@@ -23,7 +23,8 @@ fn vote(bytes: &[u8]) {
     let dir = Path::new("/data");
     disk.create_dir_all(dir).expect("an empty disk");
     let owner = Identity { cluster_id: 3, node_id: 4 };
-    let (path, file) = (dir.join("vote"), VoteFile::new(disk.clone(), dir, owner));
+    let path = dir.join("vote");
+    let file = VoteFile::new(disk.clone(), dir, owner);
     assert!(file.read().expect("there is none").is_none());
     let read = || atomic_file::read(&*disk, &path, VOTE);
 
@@ -86,6 +87,7 @@ fn identity(bytes: &[u8]) {
         } else {
             write(&*disk, &path, bytes);
         }
+
         let fresh = || -> Identity { panic!("it has an identity, good or bad") };
         match DataDir::open(&disk, root, fresh) {
             Ok(data_dir) => {
@@ -121,12 +123,15 @@ mod tests {
     fn the_kept_fuzzing_inputs_still_pass() {
         let corpus = include_str!("../../fuzz/corpus/atomic_files.base64");
         assert!(!corpus.is_empty());
-        corpus.lines().for_each(|line| atomic_files(&BASE64_STANDARD.decode(line).unwrap()));
+        for line in corpus.lines() {
+            atomic_files(&BASE64_STANDARD.decode(line).unwrap());
+        }
     }
 
     #[test]
     fn the_samples_hold() {
-        let (disk, root) = (SimDisk::new(1), Path::new("/data"));
+        let disk = SimDisk::new(1);
+        let root = Path::new("/data");
         let owner = Identity { cluster_id: 3, node_id: 4 };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         DataDir::open(&shared, root, || owner).unwrap().note_log().unwrap();

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The memory of the requests that wait for the coordinator, for each GiB. Their connections may have closed, and count nothing.
+/// The memory of the requests that wait for the coordinator, for each GiB. Their connections may have closed, and count
+/// nothing.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
 /// The memory of a call of another node. These calls may take an eighth of the memory.
@@ -38,14 +39,17 @@ impl Queue {
     /// # Errors
     /// If the queue has no memory for the request.
     pub fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {
-        let bytes = self.bytes.clone().try_acquire_many_owned(request.bytes().min(QUEUED_BYTES_MAX) as u32);
-        let max = Budget::current().per_gib(QUEUED_BYTES_MAX);
-        let reason = |_| format!("the requests that wait for the coordinator take the limit of {max} bytes");
-        let bytes = bytes.map_err(reason).map_err(|reason| ReadError::NoQuorum { reason })?;
-        let (reply, answer) = oneshot::channel();
+        let wanted = request.bytes().min(QUEUED_BYTES_MAX) as u32;
+        let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(wanted) else {
+            let max = Budget::current().per_gib(QUEUED_BYTES_MAX);
+            let reason = format!("the requests that wait for the coordinator take the limit of {max} bytes");
+            return Err(ReadError::NoQuorum { reason });
+        };
+
+        let (reply, response) = oneshot::channel();
         // If the task has ended, the reply is dropped.
         let _ = self.requests.send((Event::Request(request, reply), bytes));
-        Ok(answer)
+        Ok(response)
     }
 }
 

@@ -36,7 +36,8 @@ impl Group<'_> {
     /// If no leader answers. The member may send the request again.
     pub async fn coordinate(&self, request: Request) -> Result<Response, ReadError> {
         assert_eq!(request.group(), self.name, "the caller has opened another group");
-        let (node, mut tried) = (self.node, None);
+        let node = self.node;
+        let mut tried = None;
         let deadline = clock::now() + node.config().leader_wait_max;
         loop {
             let leading = node.next_leader(tried.as_ref(), deadline).await;

@@ -39,6 +39,7 @@ impl Node {
                 Ok(admitted) => return Ok(admitted),
                 Err(refusal) => refusal,
             };
+
             self.config().limits.admit(&self.applied().state, entry, Growth::default())?;
             if clock::timeout(deadline - clock::now(), releases.changed()).await.is_err() {
                 return Err(ProduceError::Busy { reason: format!("with the changes in progress, {refusal}") });

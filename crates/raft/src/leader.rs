@@ -1,4 +1,4 @@
-//! The leader that this node knows of. This is a hint: only the answer of a majority proves who leads.
+//! The leader that this node knows of. This is a hint: only the response of a majority proves who leads.
 
 use crate::error::LeaderHint;
 use crate::monitor::Monitor;
@@ -61,6 +61,7 @@ impl Node {
         {
             return now;
         }
+
         let mut seen = self.raft().server_metrics();
         let again = clock::now() + self.config().heartbeat;
         let known = async {
@@ -70,9 +71,10 @@ impl Node {
                 if now != Leading::Unknown && !same {
                     return now;
                 }
+
                 select! {
-                    // openraft is shutting down, and `stopped` below returns soon. An answer here would make the caller
-                    // try again without end.
+                    // openraft is shutting down, and `stopped` below returns soon. A response here would make the
+                    // caller try again without end.
                     changed = seen.changed() => if changed.is_err() {
                         return std::future::pending().await;
                     },
@@ -80,6 +82,7 @@ impl Node {
                 }
             }
         };
+
         select! {
             now = known => now,
             _ = self.stopped() => Leading::Unknown,

@@ -1,10 +1,10 @@
-//! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries (the
-//! fold). The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Group`],
+//! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries by
+//! the state machine. The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Group`],
 //! [`Membership`] and [`Monitor`].
 //!
 //! ```text
 //! produce.rs ─> openraft ─> storage/log_store.rs ─> storage/writer.rs ─> seedlog_log::Writer ─> disk
-//!                  │             └ storage/tail.rs: entries that are not on the disk yet
+//!                  │             └ storage/recent_entries.rs: entries that are not on the disk yet
 //!                  │ committed
 //!                  └──────> storage/state_machine.rs ─> storage/applied.rs ─> wakes the readers in read.rs
 //! ```
@@ -12,9 +12,9 @@
 //! - `start.rs` starts a node, and `stop.rs` records why it stopped.
 //! - `process.rs` holds what exists once in a process, and `node.rs` the parts of the Raft group.
 //! - `found.rs` founds a new cluster on the log of an old one.
-//! - `stopped_node.rs` reads a stopped node's place in its cluster.
+//! - `stopped_node.rs` reads a stopped node's role in its cluster.
 //! - `storage/`: the log as openraft sees it, the writer, the vote, the disk space.
-//! - `peer/`: calls to other nodes and their answers.
+//! - `peer/`: calls to other nodes and their responses.
 //! - `membership/`: adds, removes and replaces members, transfers the leadership, and raises the feature level.
 //! - `repair/`: finds damage in the log and replaces damaged entries by copies from peers.
 //! - `admission.rs`: what an entry needs before it is proposed. `growth.rs` keeps the state within its limits.
@@ -56,6 +56,7 @@ mod pending_growth;
 mod process;
 mod produce;
 mod read;
+mod readiness;
 mod ready;
 mod relocation;
 mod repair;

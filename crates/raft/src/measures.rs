@@ -1,5 +1,5 @@
-//! [`Measures`]: what a node measures while it writes, commits and applies entries, for the metrics. They begin empty at
-//! each start of a node.
+//! [`Measures`]: what a node measures while it writes, commits and applies entries, for the metrics. They begin empty
+//! at each start of a node.
 
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::histogram::Histogram;
@@ -108,9 +108,13 @@ mod tests {
         let ms = Duration::from_millis;
         measures.synced(ms(250));
         assert_eq!(measures.recent_sync(), Some(ms(250)));
-        (0..100).for_each(|_| measures.synced(ms(5)));
+        for _ in 0..100 {
+            measures.synced(ms(5));
+        }
         assert!((ms(5)..ms(6)).contains(&measures.recent_sync().unwrap()), "{:?}", measures.recent_sync());
-        (0..100).for_each(|_| measures.synced(ms(260)));
+        for _ in 0..100 {
+            measures.synced(ms(260));
+        }
         assert!((ms(255)..ms(261)).contains(&measures.recent_sync().unwrap()), "{:?}", measures.recent_sync());
     }
 

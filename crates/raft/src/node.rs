@@ -10,6 +10,7 @@ use crate::peer::addresses::peer_addresses;
 use crate::peer::{Forwarder, Peers};
 use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
+use crate::readiness::Readiness;
 use crate::repair::tail_lost::TailLost;
 use crate::settings::NodeConfig;
 use crate::stop::StopReason;
@@ -33,15 +34,15 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
 /// How long a shutdown waits for the open produce calls.
-const ANSWERS_MAX: Duration = Duration::from_secs(5);
+const DRAIN_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct Node {
-    pub(crate) group: Arc<Group>,
+    pub(crate) group: Arc<RaftGroup>,
 }
 
 /// This node's part of the Raft group.
-pub(crate) struct Group {
+pub(crate) struct RaftGroup {
     pub process: Process,
     pub raft: Raft,
     pub server_metrics: ServerMetrics,
@@ -74,16 +75,8 @@ pub(crate) struct Group {
     pub pristine: bool,
     /// The wait for the founders is over; see `founders.rs`.
     pub has_formed: AtomicBool,
-    /// Wakes the callers of [`Monitor::out_of_service`].
-    pub is_out_of_service: watch::Sender<bool>,
-    /// This node has been without a leader for longer than an election takes.
-    pub is_leader_silent: AtomicBool,
+    pub readiness: Readiness,
     pub catch_up: CatchUp,
-    /// Whether the disk was stalled at the last two checks. The node reports this to its leader or its followers.
-    pub is_disk_stalled: AtomicBool,
-    /// What this node knows of its own membership. `ready.rs` updates both.
-    pub was_member: AtomicBool,
-    pub is_removed: AtomicBool,
     pub tail_lost: TailLost,
     pub repaired: Option<usize>,
 }
@@ -94,7 +87,7 @@ impl Node {
         self.group.process.stop.stopped().await
     }
 
-    /// Ends the streams that other nodes have open to this node, after the answers to their requests. A node waits
+    /// Ends the streams that other nodes have open to this node, after the responses to their requests. A node waits
     /// for these streams when it stops.
     pub fn end_peer_streams(&self) {
         self.group.process.peer_streams_end.send(true);
@@ -111,13 +104,14 @@ impl Node {
     pub async fn shutdown(&self) {
         let Process { in_flight, config, .. } = &self.group.process;
         let all = in_flight.clone();
-        // Each open produce call holds some permits. So all permits are free when the last call has its answer.
-        let drained = clock::timeout(ANSWERS_MAX, all.acquire_many_owned(config.in_flight_bytes_max as u32));
+        // Each open produce call holds some permits. So all permits are free when the last call has its response.
+        let drained = clock::timeout(DRAIN_MAX, all.acquire_many_owned(config.in_flight_bytes_max as u32));
         select! {
             drained = drained => drop(drained),
             _ = self.stopped() => {}
         }
         in_flight.close();
+
         // An error here adds nothing: `stop` already has the first reason.
         let _ = self.raft().shutdown().await;
         let (done, ended) = oneshot::channel();
@@ -164,7 +158,7 @@ impl Node {
         &self.group.progress
     }
 
-    /// The fold at the last applied entry. The state machine waits while a task holds it.
+    /// The state at the last applied entry. The state machine waits while a task holds it.
     pub(crate) fn applied(&self) -> std::sync::MutexGuard<'_, Checkpoint> {
         self.group.state.lock().expect("no holder panics")
     }
@@ -201,7 +195,8 @@ impl Node {
     /// Reads the disk for a client. The read continues if its caller stops waiting, so the read holds the permit.
     pub(crate) async fn read_disk<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
         let permit = self.read_permit().await;
-        self.log_store().shared().read(move || (read(), permit)).await.0
+        let (result, _permit) = self.log_store().shared().read(move || (read(), permit)).await;
+        result
     }
 
     pub(crate) fn has_applied(&self, entry: Option<EntryId>) -> bool {

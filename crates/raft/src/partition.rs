@@ -2,7 +2,7 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use seedlog_log::{DEFAULT_PARTITION, EntryId, PartitionId, PartitionState, ProducerSequence, WriteLimits};
+use seedlog_log::{DEFAULT_PARTITION, PartitionId, PartitionState, ProducerSequence, WriteLimits};
 use seedlog_runtime::select;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
@@ -39,12 +39,8 @@ impl Partition {
 
     /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.
     pub fn shows_append_time(&self) -> bool {
-        self.node
-            .applied()
-            .state
-            .topics
-            .with_settings(self.id)
-            .is_some_and(|(_, settings)| settings.shows_append_time())
+        let topics = &self.node.applied().state.topics;
+        topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time())
     }
 
     /// [`seedlog_log::Settings::write_limits`] in the applied state of this node.
@@ -63,22 +59,18 @@ impl Partition {
     /// # Errors
     /// If the topic was deleted.
     pub fn state(&self) -> Result<PartitionState, ReadError> {
-        self.applied().map(|(state, _)| state)
-    }
-
-    /// The partition at the last applied entry, and this entry.
-    pub(crate) fn applied(&self) -> Result<(PartitionState, Option<EntryId>), ReadError> {
-        let applied = self.node.applied();
-        Ok((*applied.state.topics.partition(self.id).ok_or(ReadError::Deleted)?, applied.last))
+        self.node.applied().state.topics.partition(self.id).copied().ok_or(ReadError::Deleted)
     }
 
     /// Returns when `holds` is true for the applied state, the topic is deleted, or the node stops.
     pub(crate) async fn wait_until(&self, mut holds: impl FnMut(&PartitionState) -> bool) {
         loop {
             let mut changes = self.node.progress().watch_partition(self.id);
-            if self.applied().map_or(true, |(partition, _)| holds(&partition)) {
+            let Ok(partition) = self.state() else { return };
+            if holds(&partition) {
                 return;
             }
+
             select! {
                 _ = changes.changed() => {}
                 _ = self.node.stopped() => return,

@@ -18,7 +18,7 @@ pub(crate) struct Process {
     pub in_flight: Arc<Semaphore>,
     /// The same for commands that free disk space.
     pub freeing: Arc<Semaphore>,
-    /// Has a permit for each change of a topic that may be under way.
+    /// Has a permit for each change of a topic that may be in progress.
     pub topic_changes: Arc<Semaphore>,
     /// Has a permit for each read of a client that may use the disk now.
     pub reads: Arc<Semaphore>,

@@ -10,8 +10,8 @@ use crate::journal::{Forward, Traced, to_leader};
 use crate::leader::{self, Leading};
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::peer::Applied;
 use crate::peer::budget::payload_bytes_max;
+use crate::peer::{Applied, AppliedEntry};
 use crate::responder::Responder;
 use crate::stop::StopReason;
 use crate::storage::disk_space::{Full, Reservation};
@@ -48,7 +48,7 @@ pub struct Produced {
 
 /// A proposed batch. Dropping this value does not withdraw the batch.
 pub struct Pending {
-    answer: Answer,
+    response: Response,
     node: Node,
     /// After this time the outcome counts as unknown.
     deadline: Instant,
@@ -57,10 +57,17 @@ pub struct Pending {
     _reserved: Reserved,
 }
 
-enum Answer {
+enum Response {
     Local(OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>),
     /// The leader answers a forwarded call.
     Forwarded(oneshot::Receiver<Applied>),
+}
+
+/// What an entry holds before it is proposed or forwarded.
+struct Permits {
+    memory: OwnedSemaphorePermit,
+    /// `None` if the entry bypasses the backlog.
+    place: Option<Place>,
 }
 
 impl Partition {
@@ -106,7 +113,8 @@ impl Partition {
         batch: impl Into<Append>,
     ) -> Result<Pending, ProduceError> {
         let draft = self.encode(batch.into())?;
-        let leading = self.node.leader(clock::now() + self.node.config().leader_wait_max).await;
+        let deadline = clock::now() + self.node.config().leader_wait_max;
+        let leading = self.node.leader(deadline).await;
         self.node.submit(&leading, call, &draft).await
     }
 
@@ -120,21 +128,28 @@ impl Partition {
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
-        // The fold still gives the answer, because this node's state may be old. But it does not need the records.
+
         let Append { conditions, batch, .. } = batch;
-        // The batch of a producer may be a repeat, which is no refusal.
-        let is_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
-        let batch = if is_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
-        Ok(Draft::decode(Kind::Records, Append { partition: self.id, conditions, batch }.encode().into())?)
+        // The batch of an idempotent producer may be a retry, which is not refused.
+        let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
+        // The state machine still decides, because this node's state may be stale. It needs no records for that.
+        let batch = if will_be_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
+
+        let payload = Append { partition: self.id, conditions, batch }.encode();
+        Ok(Draft::decode(Kind::Records, payload.into())?)
     }
 
     /// The next offset and the fencing token only grow, and a deleted partition never returns.
     fn can_never_hold(&self, conditions: &Conditions) -> bool {
-        *conditions != Conditions::default()
-            && self.node.applied().state.topics.with_settings(self.id).is_none_or(|(partition, settings)| {
-                let is_past = conditions.expected_offset.is_some_and(|expected| expected < partition.next_offset);
-                is_past || conditions.fencing_token.is_some_and(|token| token < settings.fence.token)
-            })
+        if *conditions == Conditions::default() {
+            return false;
+        }
+
+        let applied = self.node.applied();
+        let Some((partition, settings)) = applied.state.topics.with_settings(self.id) else { return true };
+        let is_past = conditions.expected_offset.is_some_and(|expected| expected < partition.next_offset);
+        let is_fenced = conditions.fencing_token.is_some_and(|token| token < settings.fence.token);
+        is_past || is_fenced
     }
 }
 
@@ -144,7 +159,9 @@ impl Node {
     /// # Errors
     /// As [`Partition::produce`].
     pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
-        match self.persist(None, &command.into()).await?.1 {
+        let draft = Draft::from(command);
+        let applied = self.persist(None, &draft).await?;
+        match applied.outcome {
             Outcome::Refused(refusal) => Err(refusal.into()),
             outcome => Ok(outcome),
         }
@@ -160,9 +177,10 @@ impl Node {
                 Ok(pending) => pending.applied().await,
                 Err(refused) => Err(refused),
             };
+
             // With a stalled disk, this node may not learn of its successor for a long time.
-            let is_stuck =
-                (leading == Leading::ThisNode && self.monitor().disk_works().is_err()) || self.monitor().is_removed();
+            let is_stalled_leader = leading == Leading::ThisNode && self.monitor().disk_works().is_err();
+            let is_stuck = is_stalled_leader || self.monitor().is_removed();
             match applied {
                 Err(ProduceError::NotLeader { .. }) if clock::now() < deadline && !is_stuck => tried = Some(leading),
                 applied => return applied,
@@ -182,11 +200,12 @@ impl Node {
             Leading::OtherNode(leader) if !self.monitor().is_removed() => leader,
             Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
         };
-        let (memory, place) = self.admit(draft).await?;
+
+        let Permits { memory, place } = self.admit(draft).await?;
         let reserved = Reserved::new(Some(memory), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let answer = self.group.forwarder.submit(leader, trace, draft, reserved.clone(), place);
-        Ok(self.pending(Answer::Forwarded(answer), reserved).traced(call, forward))
+        let response = self.group.forwarder.submit(leader, trace, draft, reserved.clone(), place);
+        Ok(self.pending(Response::Forwarded(response), reserved).traced(call, forward))
     }
 
     /// Proposes an entry on this node, which does not forward it.
@@ -195,50 +214,62 @@ impl Node {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }
+
         // Entries without a purpose add no data. A node that has lost entries needs one of them before it can vote.
         if draft.admission().purpose.is_some() && self.awaited_founders().is_some() {
             return Err(ProduceError::NotLeader { leader: None });
         }
-        let (memory, place) = self.admit(draft).await?;
-        Ok(self.append(draft, memory, place).await?.traced(call, None))
+        let Permits { memory, place } = self.admit(draft).await?;
+        let pending = self.append(draft, memory, place).await?;
+        Ok(pending.traced(call, None))
     }
 
     async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<Place, ProduceError> {
         let backlog = &self.group.backlog;
-        let entered =
-            clock::timeout(deadline - clock::now(), backlog.enter(payload.len() + ENTRY_OVERHEAD_BYTES)).await;
-        entered.map_err(|_| match self.monitor().is_ready() {
-            true => ProduceError::Busy {
+        let bytes = payload.len() + ENTRY_OVERHEAD_BYTES;
+        match clock::timeout(deadline - clock::now(), backlog.enter(bytes)).await {
+            Ok(place) => Ok(place),
+            Err(_) if self.monitor().is_ready() => Err(ProduceError::Busy {
                 reason: format!("this node waits for the disks or the network to commit {} bytes", backlog.bytes()),
-            },
-            false => ProduceError::NotLeader { leader: None },
-        })
+            }),
+            Err(_) => Err(ProduceError::NotLeader { leader: None }),
+        }
     }
 
     /// Every entry passes here before it is proposed or forwarded. Reserves its memory and its place in the backlog.
-    async fn admit(&self, draft: &Draft) -> Result<(OwnedSemaphorePermit, Option<Place>), ProduceError> {
+    async fn admit(&self, draft: &Draft) -> Result<Permits, ProduceError> {
         let deadline = clock::now() + self.config().leader_wait_max;
         let memory = self.reserve_memory(draft).await?;
+
         // A command that frees disk space does not wait behind records. Nor does an entry that full disks will refuse.
         let frees = draft.admission().purpose != Some(Purpose::Records);
-        let waits = !frees && self.monitor().blocked_by_full_disks().is_none();
-        Ok((memory, if waits { Some(self.enter_backlog(&draft.payload, deadline).await?) } else { None }))
+        if frees || self.monitor().blocked_by_full_disks().is_some() {
+            return Ok(Permits { memory, place: None });
+        }
+
+        let place = self.enter_backlog(&draft.payload, deadline).await?;
+        Ok(Permits { memory, place: Some(place) })
     }
 
     async fn reserve_memory(&self, draft: &Draft) -> Result<OwnedSemaphorePermit, ProduceError> {
         self.check_level(draft.admission().level)?;
+
         // The other nodes could never get a larger entry.
         let bytes = draft.payload.len();
         let max = payload_bytes_max();
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
+
         let process = &self.group.process;
-        let (memory, max) = match draft.admission().may_use_reserve() {
-            true => (&process.freeing, FREEING_BYTES_MAX),
-            false => (&process.in_flight, self.config().in_flight_bytes_max),
+        let (memory, max) = if draft.admission().may_use_reserve() {
+            (&process.freeing, FREEING_BYTES_MAX)
+        } else {
+            (&process.in_flight, self.config().in_flight_bytes_max)
         };
-        let (permits, longest) = ((bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32, self.config().leader_wait_max);
+
+        let permits = (bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32;
+        let longest = self.config().leader_wait_max;
         match clock::timeout(longest, memory.clone().acquire_many_owned(permits)).await {
             Ok(Ok(memory)) => Ok(memory),
             Ok(Err(_closed)) => Err(ProduceError::Stopped(self.stop_reason_or_shutdown())),
@@ -257,12 +288,14 @@ impl Node {
     ) -> Result<Pending, ProduceError> {
         let growth = self.admit_growth(&draft.decoded).await?;
         let payload = draft.payload.clone();
+        let disk_bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
         let disk_space = match draft.admission().purpose {
-            Some(purpose) => Some(self.reserve_disk(purpose, (payload.len() + ENTRY_OVERHEAD_BYTES) as u64).await?),
+            Some(purpose) => Some(self.reserve_disk(purpose, disk_bytes).await?),
             None => None,
         };
         self.check_running()?;
-        let (responder, answer) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
+
+        let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
         let reserved = Reserved::new(Some(memory), disk_space);
         let proposal = Proposal {
             command: draft.is_command(),
@@ -271,7 +304,7 @@ impl Node {
             reserved: reserved.clone(),
         };
         match self.raft().client_write_ff(proposal, Some(responder)).await {
-            Ok(()) => Ok(self.pending(Answer::Local(answer), reserved)),
+            Ok(()) => Ok(self.pending(Response::Local(response), reserved)),
             // openraft did not accept the proposal.
             Err(fatal) => Err(ProduceError::Stopped(self.stopped_by(&fatal))),
         }
@@ -291,23 +324,27 @@ impl Node {
                 _ => {}
             }
         }
-        self.disk_space().reserve(purpose, bytes).await.map_err(|Full { wanted_bytes, free_bytes, reserve_bytes }| {
-            if purpose == Purpose::Records {
-                self.group.disk_full_refusals.send_modify(|count| *count += 1);
+        match self.disk_space().reserve(purpose, bytes).await {
+            Ok(reservation) => Ok(reservation),
+            Err(Full { wanted_bytes, free_bytes, reserve_bytes }) => {
+                if purpose == Purpose::Records {
+                    self.group.disk_full_refusals.send_modify(|count| *count += 1);
+                }
+                Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes })
             }
-            ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
-        })
+        }
     }
 
-    fn pending(&self, answer: Answer, reserved: Reserved) -> Pending {
+    fn pending(&self, response: Response, reserved: Reserved) -> Pending {
         let deadline = clock::now() + self.config().response_timeout;
-        Pending { answer, node: self.clone(), deadline, traced: None, _reserved: reserved }
+        Pending { response, node: self.clone(), deadline, traced: None, _reserved: reserved }
     }
 
     /// Returns, with the reason, when a caller should wait no longer for an entry. The entry may still be committed.
     async fn gives_up(&self, deadline: Instant) -> String {
         let config = self.config();
-        let mut check_at = deadline - config.response_timeout + config.silence_max();
+        let proposed_at = deadline - config.response_timeout;
+        let mut check_at = proposed_at + config.silence_max();
         while check_at < deadline {
             clock::sleep_until(check_at).await;
             if !self.monitor().reaches_majority() {
@@ -328,7 +365,7 @@ impl Node {
     }
 }
 
-fn produced((term, outcome): (u64, Outcome)) -> Result<Produced, ProduceError> {
+fn produced(AppliedEntry { term, outcome }: AppliedEntry) -> Result<Produced, ProduceError> {
     match outcome {
         Outcome::Appended { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: false }),
         Outcome::Repeated { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: true }),
@@ -352,21 +389,26 @@ impl Pending {
 
     /// The entry's term and its outcome.
     pub(crate) async fn applied(self) -> Applied {
-        let Pending { answer, node, deadline, traced, _reserved } = self;
+        let Pending { response, node, deadline, traced, _reserved } = self;
         let mut entry = None;
-        let applied = async {
-            match answer {
-                Answer::Local(answer) => {
-                    let answer = answer.await.ok();
-                    entry = answer.as_ref().and_then(|answer| Some(entry_id(&answer.as_ref().ok()?.log_id)));
-                    local_outcome(&node, answer)
+        let receiving = async {
+            match response {
+                Response::Local(response) => {
+                    let response = response.await.ok();
+                    if let Some(Ok(written)) = &response {
+                        entry = Some(entry_id(&written.log_id));
+                    }
+                    local_outcome(&node, response)
                 }
                 // The forwarder dropped the call before sending it.
-                Answer::Forwarded(answer) => answer.await.unwrap_or(Err(ProduceError::NotLeader { leader: None })),
+                Response::Forwarded(response) => {
+                    response.await.unwrap_or(Err(ProduceError::NotLeader { leader: None }))
+                }
             }
         };
+
         let applied = select! {
-            applied = applied => applied,
+            applied = receiving => applied,
             reason = node.gives_up(deadline) => Err(ProduceError::Unknown { reason }),
         };
         if let Some(traced) = traced {
@@ -376,9 +418,9 @@ impl Pending {
     }
 }
 
-fn local_outcome(node: &Node, answer: Option<ClientWriteResult<TypeConfig>>) -> Applied {
-    match answer {
-        Some(Ok(response)) => Ok((response.log_id.leader_id.term, response.data)),
+fn local_outcome(node: &Node, response: Option<ClientWriteResult<TypeConfig>>) -> Applied {
+    match response {
+        Some(Ok(response)) => Ok(AppliedEntry { term: response.log_id.leader_id.term, outcome: response.data }),
         // Each variant is matched here, because openraft's own conversion treats a discarded entry like one that was
         // never appended.
         Some(Err(ClientWriteError::ForwardToLeader(forward))) => {

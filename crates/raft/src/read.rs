@@ -16,6 +16,14 @@ use seedlog_runtime::{buggify, clock, select};
 use std::ops::Range;
 use std::time::Duration;
 
+/// A partition in the applied state, and where the log has its records.
+struct Located {
+    partition: PartitionState,
+    location: Location,
+    /// The last applied entry.
+    last: Option<EntryId>,
+}
+
 impl Partition {
     /// Returns the whole batches that have the next `records_max` records from `from_offset` on, but about `bytes_max`
     /// bytes at most. The first batch is returned even if it is larger.
@@ -28,19 +36,21 @@ impl Partition {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        if from_offset >= self.applied()?.0.next_offset {
+        if from_offset >= self.state()?.next_offset {
             self.node.linearize().await?;
         }
-        self.read_located(|&PartitionState { first_offset: first, next_offset: next, .. }, location| {
+        let plan = |partition: &PartitionState, location: Location| {
+            let first = partition.first_offset;
+            let next = partition.next_offset;
+            if !(first..next).contains(&from_offset) {
+                return Err(ReadError::OutOfRange { asked: from_offset, first, next });
+            }
+
             let end_offset = next.min(from_offset.saturating_add(records_max.max(1) as u64));
             let read = move |reader: &Reader| reader.batches(location.clone(), from_offset, end_offset, bytes_max);
-            (first..next).contains(&from_offset).then_some(read).ok_or(ReadError::OutOfRange {
-                asked: from_offset,
-                first,
-                next,
-            })
-        })
-        .await
+            Ok(read)
+        };
+        self.read_located(plan).await
     }
 
     /// Makes the read that `plan` returns for the applied state.
@@ -56,20 +66,22 @@ impl Partition {
         T: Send + 'static,
         F: Fn(&Reader) -> Result<T, log::ReadError> + Clone + Send + 'static,
     {
-        let (mut now, mut is_confirmed) = (self.located()?, false);
+        let mut now = self.located()?;
+        let mut is_confirmed = false;
         loop {
-            let (partition, location, last) = now;
+            let Located { partition, location, last } = now;
             let read = plan(&partition, location.clone())?;
             self.node.durable(last).await?;
             if buggify!("late_read") {
                 clock::sleep(Duration::from_millis(300)).await;
             }
+
             let gone = match self.read_with(read).await {
                 Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
                 found => return found,
             };
             now = self.located()?;
-            let has_moved = (now.0.first_offset, &now.1) != (partition.first_offset, &location);
+            let has_moved = now.partition.first_offset != partition.first_offset || now.location != location;
             if !has_moved && is_confirmed {
                 return Err(gone.into());
             }
@@ -81,11 +93,12 @@ impl Partition {
         }
     }
 
-    /// As [`Partition::applied`], with the places of the records.
-    fn located(&self) -> Result<(PartitionState, Location, Option<EntryId>), ReadError> {
+    /// As [`Partition::state`], with the location of the records.
+    fn located(&self) -> Result<Located, ReadError> {
         let applied = self.node.applied();
         let topics = &applied.state.topics;
-        Ok((*topics.partition(self.id).ok_or(ReadError::Deleted)?, topics.location(self.id), applied.last))
+        let partition = *topics.partition(self.id).ok_or(ReadError::Deleted)?;
+        Ok(Located { partition, location: topics.location(self.id), last: applied.last })
     }
 
     /// Reads the log. If the read meets damage, waits for the live repair for up to `leader_wait_max`, and reads again.
@@ -97,11 +110,13 @@ impl Partition {
         let deadline = clock::now() + self.node.config().leader_wait_max;
         let mut repairs = 0;
         loop {
-            let (reader, read) = (self.node.log_store().reader().clone(), read.clone());
+            let reader = self.node.log_store().reader().clone();
+            let read = read.clone();
             let error = match self.node.read_disk(move || read(&reader)).await {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
+
             if error.index_at().is_none() {
                 return Err(error.into());
             }
@@ -120,8 +135,8 @@ impl Partition {
         self.wait_until(|partition| partition.next_offset > offset).await;
     }
 
-    /// The first offset in the applied state of this node, and the offset after the last one. Both are 0 if the topic was
-    /// deleted.
+    /// The first offset in the applied state of this node, and the offset after the last one. Both are 0 if the topic
+    /// was deleted.
     pub fn range(&self) -> (u64, u64) {
         self.local_range().unwrap_or_default()
     }
@@ -131,7 +146,7 @@ impl Partition {
     /// # Errors
     /// If the topic was deleted.
     pub fn local_range(&self) -> Result<(u64, u64), ReadError> {
-        let (applied, _) = self.applied()?;
+        let applied = self.state()?;
         Ok((applied.first_offset, applied.next_offset))
     }
 
@@ -153,12 +168,16 @@ impl Partition {
     /// As [`Partition::read`].
     pub async fn offsets_since(&self, time_ms: u64) -> Result<Range<u64>, ReadError> {
         self.node.linearize().await?;
-        self.read_located(|&PartitionState { first_offset, next_offset, .. }, location| {
-            Ok(move |reader: &Reader| {
-                Ok(reader.offset_at(location.clone(), first_offset..next_offset, time_ms)?..next_offset)
-            })
-        })
-        .await
+
+        let plan = |partition: &PartitionState, location: Location| {
+            let PartitionState { first_offset, next_offset, .. } = *partition;
+            let search = move |reader: &Reader| {
+                let found = reader.offset_at(location.clone(), first_offset..next_offset, time_ms)?;
+                Ok(found..next_offset)
+            };
+            Ok(search)
+        };
+        self.read_located(plan).await
     }
 
     /// The first `count_max` stretches from `from_offset` on that can have a record whose own timestamp is at least
@@ -172,11 +191,15 @@ impl Partition {
         timestamp_ms: u64,
         count_max: usize,
     ) -> Result<Vec<Stretch>, ReadError> {
-        let (state, location, last) = self.located()?;
-        let Some(last) = last.filter(|_| timestamp_ms <= state.timestamp_ms_max) else { return Ok(Vec::new()) };
+        let Located { partition, location, last } = self.located()?;
+        let Some(last) = last else { return Ok(Vec::new()) };
+        if timestamp_ms > partition.timestamp_ms_max {
+            return Ok(Vec::new());
+        }
+
         self.node.durable(Some(last)).await?;
         self.read_with(move |reader| {
-            reader.stretches(&state, &location, last.index, from_offset, timestamp_ms, count_max)
+            reader.stretches(&partition, &location, last.index, from_offset, timestamp_ms, count_max)
         })
         .await
     }
@@ -215,11 +238,29 @@ impl Node {
     /// Returns the applied state when it includes all entries that were committed before this call.
     pub(crate) async fn linearize(&self) -> Result<Applied, ReadError> {
         let deadline = clock::now() + self.config().leader_wait_max;
+        let index = self.read_index(deadline).await?;
+
+        select! {
+            applied = self.progress().wait_for(|applied| applied.last.is_some_and(|last| last.index >= index)) => {
+                Ok(applied)
+            }
+            reason = self.stopped() => Err(ReadError::Stopped(reason)),
+            // From then on, this node receives no entries.
+            () = self.clone().peer_streams_ended() => Err(ReadError::Stopped(StopReason::Shutdown)),
+            () = clock::sleep_until(deadline) => {
+                Err(ReadError::NoQuorum { reason: format!("this node did not receive entry {index} in time") })
+            }
+        }
+    }
+
+    /// Asks the leader which index a read must wait for. Retries until `deadline`, also across leader changes.
+    async fn read_index(&self, deadline: clock::Instant) -> Result<u64, ReadError> {
         let mut tried = None;
-        let read = loop {
+        loop {
             if let Some(reason) = self.stop_reason() {
                 return Err(ReadError::Stopped(reason));
             }
+
             let leading = self.next_leader(tried.as_ref(), deadline).await;
             let read = match &leading {
                 Leading::ThisNode => self.read_log_id_here().await,
@@ -230,23 +271,11 @@ impl Node {
                 Leading::Unknown => Err(ReadError::NotLeader { leader: None }),
             };
             match read {
-                Ok(read) => break read,
+                Ok(read) => return Ok(read.index),
                 Err(ReadError::NotLeader { .. } | ReadError::NoQuorum { .. }) if clock::now() < deadline => {
                     tried = Some(leading);
                 }
                 Err(error) => return Err(error),
-            }
-        };
-        let index = read.index;
-        select! {
-            applied = self.progress().wait_for(|applied| applied.last.is_some_and(|last| last.index >= index)) => {
-                Ok(applied)
-            }
-            reason = self.stopped() => Err(ReadError::Stopped(reason)),
-            // From then on, this node receives no entries.
-            () = self.clone().peer_streams_ended() => Err(ReadError::Stopped(StopReason::Shutdown)),
-            () = clock::sleep_until(deadline) => {
-                Err(ReadError::NoQuorum { reason: format!("this node did not receive entry {index} in time") })
             }
         }
     }

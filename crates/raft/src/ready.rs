@@ -1,12 +1,11 @@
-//! Whether clients can use this node, and if not, why.
+//! Whether clients can use this node, and if not, why. This file collects the facts; `ready/rules.rs` decides.
 //!
-//! openraft's word is not enough: a leader without followers still says that it leads, and a follower still names a
+//! openraft's view is not enough: a leader without followers still says that it leads, and a follower still names a
 //! leader that is dead. So a node is ready only while a majority of the voters has been heard within
 //! [`NodeConfig::silence_max`](crate::NodeConfig): by this node if it leads, else by its leader, whose requests say so.
 
 use crate::error::NotReady;
 use crate::leader::Leading;
-use crate::membership::VOTERS_MAX;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::contact::{FromLeader, LeaderHints};
@@ -22,70 +21,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Why clients cannot use a node.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unready {
-    /// The cluster has removed the node.
-    #[error(
-        "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}` with \
-         the `--addr` of a member, where OLD is the voter that leaves"
-    )]
-    Removed { node_id: u64 },
-    /// The names of the voters that do not answer. The others are no majority.
-    #[error(
-        "{} of {voters} voters reachable: {} {} not",
-        voters.saturating_sub(missing.len()),
-        missing.join(", "),
-        if missing.len() == 1 { "is" } else { "are" }
-    )]
-    NoMajority { voters: usize, missing: Vec<String> },
-    /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
-    #[error("the disk has not finished a read or a write for more than {longest:?}")]
-    DiskStalled { longest: Duration },
-    /// A segment is still damaged after its repair, or its files do not open.
-    #[error("the disk cannot read what this node has written")]
-    DiskUnreadable,
-    /// The follower has no space for the entries of its leader, so it falls behind.
-    #[error("the disk is full, so this node cannot store the newest records")]
-    DiskFull,
-    /// The follower can neither forward writes nor confirm reads.
-    #[error("this node hears the leader, but its own calls do not reach the leader")]
-    LeaderUnreachable,
-    /// The names of the members that take no entries, or take them too late. They include this node, or the other voters
-    /// are no majority.
-    #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
-    ReplicationStuck { stuck: Vec<String> },
-    /// The node has reached a majority and heard no leader for longer than an election takes.
-    #[error("no leader has called this node for {longest:?}, although a majority of the voters answers it")]
-    LeaderSilent { longest: Duration },
-    #[error("no leader")]
-    NoLeader,
-    /// The node has not applied all entries that were committed before this term, or it follows the leader so late that
-    /// its reads fail.
-    #[error("this node has not applied all committed entries yet")]
-    CatchingUp,
-    /// The node is new, or has a new disk. Until it votes, the cluster may not survive the restart of a voter.
-    #[error("the leader has not made this node a voter yet")]
-    NotVotingYet,
-    /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
-    #[error(
-        "the new cluster waits until {} of --bootstrap-expect vote; check that the nodes reach each other's gRPC port",
-        missing.join(", ")
-    )]
-    AwaitingFounders { missing: Vec<String> },
-}
+mod rules;
 
-impl Unready {
-    /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
-    pub fn is_lasting(&self) -> bool {
-        !matches!(self, Unready::NoLeader | Unready::CatchingUp | Unready::NotVotingYet)
-    }
-}
+pub use rules::Unready;
+use rules::{Facts, Leader};
 
 impl Monitor {
-    /// Returns when clients can use this node: a majority of the voters is reachable, this node knows the leader, and it
-    /// has applied an entry of the current term. Then it has also applied all entries that were committed in earlier
+    /// Returns when clients can use this node: a majority of the voters is reachable, this node knows the leader, and
+    /// it has applied an entry of the current term. Then it has also applied all entries that were committed in earlier
     /// terms.
     ///
     /// # Errors
@@ -125,9 +68,9 @@ impl Monitor {
     }
 
     /// Returns when the node is not ready for a reason that [lasts](Unready::is_lasting). A reader must not wait for
-    /// new records here, because the cluster may go on without this node. Never returns on a node that has no peers.
+    /// new records here, because the cluster may continue without this node. Never returns on a node that has no peers.
     pub async fn out_of_service(&self) -> Unready {
-        let mut flag = self.node.group.is_out_of_service.subscribe();
+        let mut flag = self.node.group.readiness.is_out_of_service.subscribe();
         loop {
             // The channel cannot close, because this node has the sender.
             let _ = flag.wait_for(|is_out| *is_out).await;
@@ -141,22 +84,29 @@ impl Monitor {
 
     /// Whether another node has told this one that the cluster has removed it.
     pub(crate) fn is_removed(&self) -> bool {
-        self.node.group.is_removed.load(Ordering::Relaxed)
+        self.node.group.readiness.is_removed.load(Ordering::Relaxed)
     }
 
     /// # Errors
     /// If the node waits for the disk for so long that this node should not lead.
     pub fn disk_works(&self) -> Result<(), Unready> {
-        let longest = self.node.config().disk_operation_max();
-        let is_stalled =
-            self.node.log_store().shared().is_disk_stalled(longest) || self.node.disk_space().is_stalled(longest);
-        if is_stalled {
-            return Err(Unready::DiskStalled { longest });
+        match self.disk_stalled_for() {
+            Some(longest) => Err(Unready::DiskStalled { longest }),
+            None => Ok(()),
         }
+    }
+
+    /// The time limit that a disk operation has exceeded, if any.
+    fn disk_stalled_for(&self) -> Option<Duration> {
+        let log = self.node.log_store().shared();
+        let operation_max = self.node.config().disk_operation_max();
+        if log.is_disk_stalled(operation_max) || self.node.disk_space().is_stalled(operation_max) {
+            return Some(operation_max);
+        }
+
         // A read may wait for a thread or decode a checkpoint, and one removal frees a whole segment.
-        let longest = 3 * longest;
-        let is_stalled = self.node.log_store().shared().is_call_stalled(longest);
-        if is_stalled { Err(Unready::DiskStalled { longest }) } else { Ok(()) }
+        let call_max = 3 * operation_max;
+        log.is_call_stalled(call_max).then_some(call_max)
     }
 
     /// Returns when the disk is stalled, but after 10 s at the earliest. So a read that races this call still succeeds
@@ -172,73 +122,53 @@ impl Monitor {
 
     /// Why clients cannot use this node. `None` if they can.
     pub fn why_not_ready(&self) -> Option<Unready> {
-        self.why_not_replicating().or_else(|| {
-            let missing = self.node.awaited_founders()?;
-            Some(Unready::AwaitingFounders { missing })
-        })
+        if let Some(why) = self.why_not_replicating() {
+            return Some(why);
+        }
+
+        // This is not one of the `Facts`, because the check has an effect: it can end the wait permanently.
+        let missing = self.node.awaited_founders()?;
+        Some(Unready::AwaitingFounders { missing })
     }
 
     /// All reasons except the wait for the founders, during which the leader must promote learners.
     fn why_not_replicating(&self) -> Option<Unready> {
-        // After a stop, openraft's metrics keep their last values.
-        if self.node.stop_reason().is_some() {
-            return Some(Unready::NoLeader);
-        }
+        let config = self.node.config();
+        let contact = self.node.peers().contact();
+        let has_stopped = self.node.stop_reason().is_some();
         let applied = self.node.progress().now().last;
+        let is_leader_silent = self.node.group.readiness.is_leader_silent.load(Ordering::Relaxed);
+
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
-        let leader = self.leader_heard(&seen);
-        let leads = seen.state == ServerState::Leader;
-        if !leads && leader.is_none() && self.is_removed() {
-            return Some(Unready::Removed { node_id: seen.id });
-        }
-        if let Err(stalled) = self.disk_works() {
-            return Some(stalled);
-        }
-        if self.node.log_store().repair_queue().is_unreadable() {
-            return Some(Unready::DiskUnreadable);
-        }
-        if !leads && self.node.disk_space().shortage().is_some_and(|(_, refused)| refused) {
-            return Some(Unready::DiskFull);
-        }
-        let missing = self.missing(&seen, leader.as_ref());
-        let membership = seen.membership_config.membership();
-        let name = |node_id: &u64| match membership.get_node(node_id) {
-            Some(peer) if !peer.name.is_empty() => peer.name.clone(),
-            _ => format!("{node_id:016x}"),
+        let heard = self.leader_heard(&seen);
+        let leader = match heard {
+            Some(_) => Leader::Heard,
+            None if seen.state == ServerState::Leader => Leader::ThisNode,
+            None => Leader::NotHeard,
         };
-        if !missing.is_empty() {
-            let voters = membership.voter_ids().count();
-            return Some(Unready::NoMajority { voters, missing: missing.iter().map(name).collect() });
-        }
-        let stuck = leader.as_ref().map_or_else(|| self.node.peers().contact().hints().stuck, |it| it.stuck.clone());
-        if stuck.contains(&seen.id) || !is_majority_without(&seen, &stuck) {
-            return Some(Unready::ReplicationStuck { stuck: stuck.iter().map(name).collect() });
-        }
-        if leader.is_some() && self.node.peers().contact().is_leader_unreachable() {
-            return Some(Unready::LeaderUnreachable);
-        }
-        let (contact, longest) = (self.node.peers().contact(), self.node.config().leader_wait_max);
-        let is_behind = |index| !leads && contact.is_behind(Some(index), longest);
-        match (leads || leader.is_some(), applied) {
-            (false, _) if self.node.group.is_leader_silent.load(Ordering::Relaxed) => {
-                Some(Unready::LeaderSilent { longest: self.node.config().election_max() })
-            }
-            (false, _) => Some(Unready::NoLeader),
-            (true, Some(last)) if last.term == seen.current_term && !is_behind(last.index) => {
-                self.awaits_promotion(&seen).then_some(Unready::NotVotingYet)
-            }
-            (true, _) => Some(Unready::CatchingUp),
-        }
-    }
 
-    /// Whether this node does not vote, although a place is free or a voter has its name. A change that is half done
-    /// still needs a majority of the old voters.
-    fn awaits_promotion(&self, seen: &RaftMetrics<TypeConfig>) -> bool {
-        let (membership, name) = (seen.committed_membership_config.membership(), &self.node.config().node_name);
-        let has_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == *name);
-        let old_voters = membership.get_joint_config().first().filter(|voters| !voters.contains(&seen.id));
-        old_voters.is_some_and(|voters| voters.len() < VOTERS_MAX || voters.iter().any(has_name))
+        rules::decide(&Facts {
+            node_id: seen.id,
+            node_name: &config.node_name,
+            has_stopped,
+            is_removed: self.is_removed(),
+            membership: seen.membership_config.membership(),
+            committed_membership: seen.committed_membership_config.membership(),
+            disk_stalled_for: self.disk_stalled_for(),
+            is_disk_unreadable: self.node.log_store().repair_queue().is_unreadable(),
+            // The conditions on `leader` only avoid locks for facts that the rules would ignore.
+            is_disk_full: leader != Leader::ThisNode
+                && self.node.disk_space().shortage().is_some_and(|it| it.has_refused),
+            is_leader_unreachable: leader == Leader::Heard && contact.is_leader_unreachable(),
+            is_behind: leader == Leader::Heard && contact.is_behind(applied.map(|it| it.index), config.leader_wait_max),
+            leader,
+            leader_silent_for: is_leader_silent.then(|| config.election_max()),
+            missing: self.missing(&seen, heard.as_ref()),
+            stuck: heard.map_or_else(|| contact.hints().stuck, |heard| heard.stuck),
+            term: seen.current_term,
+            applied,
+        })
     }
 
     /// Whether a majority of the voters answers, as far as this node or its leader knows.
@@ -248,7 +178,7 @@ impl Monitor {
         self.node.stop_reason().is_none() && self.missing(&seen, self.leader_heard(&seen).as_ref()).is_empty()
     }
 
-    /// Whether another node has answered lately.
+    /// Whether another node has responded recently.
     pub fn is_reachable(&self, node_id: u64) -> bool {
         !self.node.peers().contact().is_silent(node_id, self.node.config().silence_max())
     }
@@ -279,7 +209,7 @@ impl Monitor {
         }
     }
 
-    /// The voters that do not answer. Empty if the others are a majority.
+    /// The voters that do not respond. Empty if the others are a majority.
     fn missing(&self, seen: &RaftMetrics<TypeConfig>, leader: Option<&FromLeader>) -> Vec<u64> {
         leader.map_or_else(|| self.missing_voters(seen), |leader| leader.missing.clone())
     }
@@ -324,6 +254,7 @@ impl Monitor {
         if full.is_empty() {
             return None;
         }
+
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
         let silent = self.silent_voters(&seen);
@@ -334,7 +265,8 @@ impl Monitor {
 
     /// The other voters that do not answer this node.
     fn silent_voters(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
-        let (contact, longest) = (self.node.peers().contact(), self.node.config().silence_max());
+        let contact = self.node.peers().contact();
+        let longest = self.node.config().silence_max();
         let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
         others.filter(|voter| contact.is_silent(*voter, longest)).collect()
     }
@@ -362,13 +294,16 @@ impl Monitor {
         if is_majority_without(seen, &late) { BTreeSet::new() } else { &late - &self.silent_voters(seen) }
     }
 
-    /// The members that take no entries of this leader: the `stuck` followers and all nodes with a stalled disk. Also the
-    /// silent voters, if the majority is lost only with them.
+    /// The members that take no entries of this leader: the `stuck` followers and all nodes with a stalled disk. Also
+    /// the silent voters, if the majority is lost only with them.
     fn taking_no_entries(&self, seen: &RaftMetrics<TypeConfig>, mut stuck: BTreeSet<u64>) -> BTreeSet<u64> {
         // An idle leader has no entries that would show a stalled disk.
         let stalled = self.node.peers().contact().reporting(|report| report.disk_stalled);
         stuck.extend(stalled.into_iter().filter(|id| seen.membership_config.membership().get_node(id).is_some()));
-        stuck.extend(self.node.group.is_disk_stalled.load(Ordering::Relaxed).then_some(seen.id));
+        if self.node.group.readiness.is_disk_stalled.load(Ordering::Relaxed) {
+            stuck.insert(seen.id);
+        }
+
         let with_silent = &stuck | &self.silent_voters(seen);
         if stuck.is_empty() || is_majority_without(seen, &with_silent) { stuck } else { with_silent }
     }
@@ -391,88 +326,114 @@ fn fullest_needed(
     if is_majority_without(&missing) {
         return None;
     }
+
     let mut disks = Vec::from_iter(full);
     disks.sort_by_key(|(_, disk)| Reverse(Purpose::Freeing.room_bytes(disk.free_bytes, disk.reserve_bytes)));
-    disks
-        .into_iter()
-        .find(|(node_id, _)| missing.remove(node_id) && is_majority_without(&missing))
-        .map(|(_, disk)| disk)
+    for (node_id, disk) in disks {
+        missing.remove(&node_id);
+        if is_majority_without(&missing) {
+            return Some(disk);
+        }
+    }
+    None
 }
 
 fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) -> bool {
-    let has_majority =
-        |voters: &BTreeSet<u64>| voters.is_empty() || voters.difference(missing).count() > voters.len() / 2;
-    // During a change of the voters, decisions need a majority of the old and one of the new voters.
-    seen.membership_config.membership().get_joint_config().iter().all(has_majority)
+    rules::is_majority_without(seen.membership_config.membership(), missing)
 }
 
 /// Keeps up to date what [`Monitor::why_not_ready`] and the promotion of learners need. Runs until the node stops.
 pub async fn run(node: Node) {
-    let following = async {
-        let (mut stuck, mut leaderless_since) = (Stuck::default(), None);
-        loop {
-            let has_asked = update(&node, &mut stuck).await;
-            let why = node.monitor().why_not_replicating();
-            let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
-            node.group.catch_up.note(node.progress().now().last.map(|last| last.index).filter(|_| leads));
-            let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
-            leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
-            let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
-            node.group.is_leader_silent.store(is_silent, Ordering::Relaxed);
-            let is_out = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
-            node.group.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
-            // With the time that the answers take, this is less than `silence_max`.
-            clock::sleep(if has_asked { node.config().patience() / 2 } else { node.config().heartbeat }).await;
-        }
-    };
     select! {
         _ = node.stopped() => {}
-        () = following => {}
+        () = check_periodically(&node) => {}
         never = crate::peer::ping::run(&node) => match never {},
     }
 }
 
-/// Returns whether the node has asked the other nodes, because it hears no leader.
-async fn update(node: &Node, stuck: &mut Stuck) -> bool {
-    let (contact, own) = (node.peers().contact(), &node.group);
-    if node.membership().is_committed_member() {
-        own.was_member.store(true, Ordering::Relaxed);
+async fn check_periodically(node: &Node) {
+    let readiness = &node.group.readiness;
+    let mut stuck = Stuck::default();
+    let mut leaderless_since = None;
+    loop {
+        if node.membership().is_committed_member() {
+            readiness.was_member.store(true, Ordering::Relaxed);
+        }
+        update_hints(node, &mut stuck);
+        let has_asked = ask_peers_if_leaderless(node).await;
+        let why = node.monitor().why_not_replicating();
+
+        let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
+        let applied_index = node.progress().now().last.map(|last| last.index);
+        node.group.catch_up.note(if leads { applied_index } else { None });
+
+        let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
+        leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
+        let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
+        readiness.is_leader_silent.store(is_silent, Ordering::Relaxed);
+
+        let is_out = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
+        readiness.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
+
+        // Together with the time that the responses take, this is less than `silence_max`.
+        let pause = if has_asked { node.config().patience() / 2 } else { node.config().heartbeat };
+        clock::sleep(pause).await;
     }
-    let use_reserve = node.monitor().blocked_by_full_disks().is_some();
+}
+
+/// Updates what this node tells its followers while it leads.
+fn update_hints(node: &Node, stuck: &mut Stuck) {
+    let monitor = node.monitor();
+    let use_reserve = monitor.blocked_by_full_disks().is_some();
+    let metrics = node.raft().metrics();
+    let seen = metrics.borrow_watched();
+    let late = stuck.late(monitor.answering_late(&seen), node.config().patience());
+    let without_progress = stuck.update(monitor.lagging(&seen));
+
+    let hints = if seen.state == ServerState::Leader {
+        LeaderHints {
+            stuck: monitor.taking_no_entries(&seen, &late | &without_progress),
+            missing: monitor.missing_voters(&seen),
+            majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
+            use_reserve,
+        }
+    } else {
+        LeaderHints::default()
+    };
+    node.peers().contact().set_hints(hints);
+}
+
+/// A member that hears no leader calls the other nodes, to learn which of them respond and whether the cluster has
+/// removed it. Returns whether it has called them.
+async fn ask_peers_if_leaderless(node: &Node) -> bool {
+    let readiness = &node.group.readiness;
+    let was_member = readiness.was_member.load(Ordering::Relaxed);
     let (term, newest) = {
         let metrics = node.raft().metrics();
         let seen = metrics.borrow_watched();
-        let leads = seen.state == ServerState::Leader;
-        let late = stuck.late(node.monitor().answering_late(&seen), node.config().patience());
-        let stuck = node.monitor().taking_no_entries(&seen, &late | &stuck.update(node.monitor().lagging(&seen)));
-        contact.set_hints(match leads {
-            true => LeaderHints {
-                missing: node.monitor().missing_voters(&seen),
-                stuck,
-                majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
-                use_reserve,
-            },
-            false => LeaderHints::default(),
-        });
         // A leader sends requests only to members.
-        if leads || contact.leader(node.config().patience()).is_some() {
-            own.is_removed.store(false, Ordering::Relaxed);
+        if seen.state == ServerState::Leader || node.peers().contact().leader(node.config().patience()).is_some() {
+            readiness.is_removed.store(false, Ordering::Relaxed);
             return false;
         }
+
         let newest = &seen.membership_config;
         // No cluster has added this node yet.
-        if newest.membership().get_node(&seen.id).is_none() && !own.was_member.load(Ordering::Relaxed) {
+        if newest.membership().get_node(&seen.id).is_none() && !was_member {
             return false;
         }
         (seen.current_term, *newest.log_id())
     };
+
     let peers = node.known_addresses();
-    let asked = peers.iter().map(|(node_id, address)| node.peers().pre_vote(*node_id, address, term));
-    for answer in futures_util::future::join_all(asked).await.into_iter().flatten() {
-        // An answer from before this node was added, or added again, proves nothing.
-        let without = answer.without_caller.map(crate::wire::from_log_id).filter(|without| Some(*without) >= newest);
-        let is_removed = without.is_some() && own.was_member.load(Ordering::Relaxed);
-        if is_removed && !own.is_removed.swap(true, Ordering::Relaxed) {
+    let calls = peers.iter().map(|(node_id, address)| node.peers().pre_vote(*node_id, address, term));
+    let responses = futures_util::future::join_all(calls).await;
+
+    for response in responses.into_iter().flatten() {
+        let excluded_at = response.without_caller.map(crate::wire::from_log_id);
+        // A membership from before this node was added, or added again, proves nothing.
+        let is_removed = was_member && excluded_at.is_some() && excluded_at >= newest;
+        if is_removed && !readiness.is_removed.swap(true, Ordering::Relaxed) {
             tracing::error!("{}", Unready::Removed { node_id: node.config().node_id });
         }
     }

@@ -1,7 +1,7 @@
 //! Relocation: the leader appends the live records of its oldest segment again, so that the ordinary purge can remove
 //! this segment on all nodes. So an old record does not keep the dead bytes of all later segments on the disk.
 //!
-//! The fold takes the newest copy of a record, so two leaders may relocate the same records.
+//! The state machine takes the newest copy of a record, so two leaders may relocate the same records.
 
 use crate::admission::Draft;
 use crate::error::ProduceError;
@@ -23,15 +23,15 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use tokio::sync::mpsc;
 
-/// The leader relocates when the dead bytes exceed the live ones, and so many segments.
+/// The leader relocates when the dead bytes exceed the live ones, and this many segments.
 const DEAD_SEGMENTS_MIN: u64 = 16;
-/// When the dead bytes exceed the free space, the leader rewrites up to so many live bytes to free one dead byte.
+/// When the dead bytes exceed the free space, the leader rewrites up to this many live bytes to free one dead byte.
 const LIVE_PER_DEAD_MAX: u64 = 64;
 /// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
 const ENTRY_BYTES_MIN: u64 = 256 << 10;
-/// The most entries that are under way at a time.
+/// The most entries that are in progress at a time.
 const ENTRIES_MAX: usize = 256;
-/// [`HeldBack`] names so many topics.
+/// [`HeldBack`] names this many topics.
 const TOPICS_MAX: usize = 10;
 
 impl Monitor {
@@ -76,10 +76,12 @@ pub async fn run(node: Node) {
         has_closed: false,
         measured: Measured::default(),
     };
+
     loop {
         drop(freed.borrow_and_update());
         let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
-        let held_back = match if leads { relocator.step().await } else { Ok(Step::Idle(None)) } {
+        let step = if leads { relocator.step().await } else { Ok(Step::Idle(None)) };
+        let held_back = match step {
             Ok(Step::Relocated) => {
                 node.group.held_back.send(None);
                 continue;
@@ -90,6 +92,7 @@ pub async fn run(node: Node) {
                 None
             }
         };
+
         node.group.held_back.send(held_back);
         node.progress().wait_for(|applied| applied.kept_records > 0).await;
         select! {
@@ -102,23 +105,24 @@ pub async fn run(node: Node) {
 impl Relocator {
     async fn step(&mut self) -> Result<Step, Box<dyn Error + Send + Sync>> {
         let node = &self.node.clone();
-        let (config, monitor, reader) = (node.config(), node.monitor(), node.log_store().reader().clone());
+        let config = node.config();
+        let monitor = node.monitor();
+        let reader = node.log_store().reader().clone();
         let (state, last) = {
             let applied = node.applied();
-            (
-                State {
-                    topics: applied.state.topics.clone(),
-                    deleted_end: applied.state.deleted_end,
-                    ..State::default()
-                },
-                applied.last,
-            )
+            let topics = applied.state.topics.clone();
+            let state = State { topics, deleted_end: applied.state.deleted_end, ..State::default() };
+            (state, applied.last)
         };
         let index = last.map_or(0, |last| last.index);
+
         let reserve_bytes = node.disk_space().reserve_bytes();
-        let (free_bytes, follower) = (monitor.disk_free_bytes().unwrap_or(u64::MAX), monitor.blocked_by_full_disks());
+        let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
+        let follower = monitor.blocked_by_full_disks();
         let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(reserve_bytes) };
-        let (is_full, is_forced) = (follower.is_some() || monitor.is_disk_full(), buggify!("early_relocation"));
+        let is_full = follower.is_some() || monitor.is_disk_full();
+        let is_forced = buggify!("early_relocation");
+
         let usual_min = config.log.segment_bytes(reader.checkpoint_bytes()).saturating_mul(DEAD_SEGMENTS_MIN);
         let worth_min = config.log.worth_freeing_bytes(reader.checkpoint_bytes());
         // A full follower that the majority does not need is no reason to rewrite more bytes than are freed.
@@ -132,13 +136,20 @@ impl Relocator {
         }
 
         node.durable(last).await?;
-        let (mut trimmed, topics, reading) = (std::mem::take(&mut self.trimmed), state.topics.clone(), reader.clone());
+        let mut trimmed = std::mem::take(&mut self.trimmed);
+        let topics = state.topics.clone();
+        let reading = reader.clone();
         let extents_max = config.limits.extents;
-        let space;
-        (space, self.trimmed) =
-            blocking(move || (reading.space(&topics, index, extents_max, &mut trimmed), trimmed)).await;
+        let measure = move || {
+            let space = reading.space(&topics, index, extents_max, &mut trimmed);
+            (space, trimmed)
+        };
+
+        let (space, trimmed) = blocking(measure).await;
+        self.trimmed = trimmed;
         let Space { live_bytes, dead_bytes, oldest_end, needs } = self.repaired(space).await?;
         self.measured = Measured { live_bytes, deleted_end: state.deleted_end };
+
         let is_short = dead_bytes > room.max(worth_min).max(live_bytes / LIVE_PER_DEAD_MAX);
         self.has_closed &= is_short;
         let is_forced = is_forced || self.frees_a_follower(live_bytes, worth_min);
@@ -147,8 +158,10 @@ impl Relocator {
         if !(is_short || is_forced || dead_bytes > dead_min.max(live_bytes)) {
             let sizes = state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
             let is_in_the_way = is_full && live_bytes > dead_bytes;
-            return Ok(Step::Idle(is_in_the_way.then(|| held_back(Obstacle::AllLive, sizes.collect())).flatten()));
+            let held_back = if is_in_the_way { held_back(Obstacle::AllLive, sizes.collect()) } else { None };
+            return Ok(Step::Idle(held_back));
         }
+
         // Without live records, the purge is about to remove the segment.
         if needs.is_empty() || (!is_short && self.is_needed_by_a_member(oldest_end)) {
             return Ok(Step::Idle(None));
@@ -174,27 +187,14 @@ impl Relocator {
             Err(error) if error.index_at().is_some() => return Ok(Step::Idle(held_back(Obstacle::Damage, sizes))),
             payloads => payloads?,
         };
+
         if payloads.is_empty() {
             let sizes =
                 state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(self.trimmed.live_bytes(it))));
             return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
         }
-        // An entry keeps its memory until its answer is taken, and the next entry may wait for this memory.
-        let (sender, mut proposed) = mpsc::unbounded_channel::<Pending>();
-        let proposing = async move {
-            for payload in payloads {
-                let draft = Draft::decode(Kind::Command, payload.into())?;
-                _ = sender.send(node.propose_here(None, &draft).await?);
-            }
-            Ok::<_, ProduceError>(())
-        };
-        let applying = async {
-            while let Some(pending) = proposed.recv().await {
-                pending.applied().await?;
-            }
-            Ok(())
-        };
-        try_join(proposing, applying).await?;
+
+        propose_all(node, payloads).await?;
         self.has_closed |= begins_segment;
         Ok(Step::Relocated)
     }
@@ -211,7 +211,8 @@ impl Relocator {
     /// A follower with a full disk gets no relocations. It frees its segments only when the leader's log begins after
     /// their end, and then needs room for all live records. This is worth the work if it frees a quarter of its log.
     fn frees_a_follower(&self, live_bytes: u64, worth_min: u64) -> bool {
-        let (members, full) = (self.node.monitor().status().members, self.node.peers().contact().full());
+        let members = self.node.monitor().status().members;
+        let full = self.node.peers().contact().full();
         let first_index = self.node.log_store().reader().first_index();
         let keeps_its_log = members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
         keeps_its_log.filter_map(|it| full.get(&it.node_id)).any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_min)
@@ -219,7 +220,8 @@ impl Relocator {
 
     /// Whether a member catches up with the entries of the oldest segment. A purge would make it begin again.
     fn is_needed_by_a_member(&self, oldest_end: Option<u64>) -> bool {
-        let (monitor, full) = (self.node.monitor(), self.node.peers().contact().full());
+        let monitor = self.node.monitor();
+        let full = self.node.peers().contact().full();
         let status = monitor.status();
         let others = status.members.iter().filter(|it| it.node_id != status.node_id && !full.contains_key(&it.node_id));
         others
@@ -233,20 +235,46 @@ impl Relocator {
         // A follower that has not said that it is full has room for this much.
         let step_max = (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2);
         let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
+
         let extents = config.limits.extents;
         let is_crowded = state.topics.extents() > extents / 2;
         let wanted =
             if is_crowded { entry_max } else { (live_bytes / (extents as u64).div_ceil(4)).max(ENTRY_BYTES_MIN) };
         let entry = if buggify!("small_relocation") { 1 } else { wanted.min(entry_max).min(step_max) };
+
         let share = entry.min(spare_bytes / needs as u64);
-        let ahead = match is_crowded {
-            true if share < 2 * MERGED_BYTES_MAX => 0,
-            true => share,
-            false if is_late => share,
-            false => share.min(config.log.segment_bytes_max / 4 / needs as u64),
+        let ahead = if is_crowded && share < 2 * MERGED_BYTES_MAX {
+            0
+        } else if is_crowded || is_late {
+            share
+        } else {
+            share.min(config.log.segment_bytes_max / 4 / needs as u64)
         };
         Limits { step: if is_late { step_max } else { entry }, entry, ahead, extents }
     }
+}
+
+/// Proposes the relocations in order, and returns when all of them are applied.
+async fn propose_all(node: &Node, payloads: Vec<Bytes>) -> Result<(), ProduceError> {
+    // An entry keeps its memory until its response is taken, and the next entry may wait for this memory.
+    let (sender, mut proposed) = mpsc::unbounded_channel::<Pending>();
+    let proposing = async move {
+        for payload in payloads {
+            let draft = Draft::decode(Kind::Command, payload.into())?;
+            let pending = node.propose_here(None, &draft).await?;
+            _ = sender.send(pending);
+        }
+        Ok::<_, ProduceError>(())
+    };
+
+    let applying = async {
+        while let Some(pending) = proposed.recv().await {
+            pending.applied().await?;
+        }
+        Ok(())
+    };
+    try_join(proposing, applying).await?;
+    Ok(())
 }
 
 /// The sizes are in bytes of frames.
@@ -261,7 +289,7 @@ struct Limits {
     extents: usize,
 }
 
-/// The payloads of one step. The fold would accept each of them after `state`.
+/// The payloads of one step. The state machine would accept each of them after `state`.
 fn read(
     reader: &Reader,
     mut state: State,
@@ -269,7 +297,10 @@ fn read(
     limits: Limits,
     mut begins_segment: bool,
 ) -> Result<Vec<Bytes>, ReadError> {
-    let (topics, mut payloads, mut bytes, mut last) = (state.topics.clone(), Vec::new(), 0, None::<Relocation>);
+    let topics = state.topics.clone();
+    let mut payloads = Vec::new();
+    let mut bytes = 0;
+    let mut last: Option<Relocation> = None;
     for mut need in needs {
         let next_offset = topics.partition(need.partition).map_or(0, |partition| partition.next_offset);
         loop {
@@ -278,6 +309,7 @@ fn read(
             if need.offsets.is_empty() || bytes >= limits.step || payloads.len() == ENTRIES_MAX {
                 break;
             }
+
             let (end, bytes_max) =
                 if need.bytes < limits.ahead { (next_offset, limits.ahead) } else { (need.offsets.end, limits.entry) };
             let wanted = Need { offsets: need.offsets.start..end, ..need.clone() };
@@ -287,6 +319,7 @@ fn read(
                 need.offsets.start = need.merged.end;
                 continue;
             }
+
             let mut after = state.clone();
             let outcome = after.try_out(Command::Relocate(relocation.clone()));
             let fits = after.topics.extents() <= limits.extents.max(state.topics.extents());
@@ -294,10 +327,11 @@ fn read(
                 break;
             }
             state = after;
-            (bytes, need.bytes) = (bytes + body.len() as u64, need.bytes.saturating_sub(body.len() as u64));
-            payloads.push(
-                Relocation { begins_segment: std::mem::take(&mut begins_segment), ..relocation.clone() }.payload(&body),
-            );
+            bytes += body.len() as u64;
+            need.bytes = need.bytes.saturating_sub(body.len() as u64);
+            let command = Relocation { begins_segment, ..relocation.clone() };
+            payloads.push(command.payload(&body));
+            begins_segment = false;
             last = Some(relocation);
         }
     }
@@ -309,8 +343,11 @@ fn largest(state: &State, sizes: Vec<(u32, u64)>) -> Vec<String> {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     for (partition, bytes) in sizes.into_iter().filter(|(_, bytes)| *bytes > 0) {
         let topic = state.topics.partition(partition).and_then(|partition| state.topics.get(partition.topic));
-        topic.into_iter().for_each(|topic| *sums.entry(&topic.name).or_default() += bytes);
+        if let Some(topic) = topic {
+            *sums.entry(&topic.name).or_default() += bytes;
+        }
     }
+
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
     let least = sums.first().map_or(0, |(_, bytes)| bytes / 10);

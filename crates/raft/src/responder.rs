@@ -1,5 +1,5 @@
-//! [`Responder`]: passes the outcome of an entry to its caller. openraft keeps it until the entry is applied or discarded,
-//! also if the caller has gone.
+//! [`Responder`]: passes the outcome of an entry to its caller. openraft keeps it until the entry is applied or
+//! discarded, also if the caller has gone.
 
 use crate::backlog::Place;
 use crate::pending_growth::Admitted;

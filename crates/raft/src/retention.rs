@@ -41,11 +41,13 @@ pub async fn run(node: Node) {
             || applied.has_groups
             || applied.producer_bytes > node.config().limits.producer_bytes / 4
     };
+
     loop {
         select! {
             _ = node.stopped() => return,
             _ = node.progress().wait_for(has_work) => {}
         }
+
         let status = node.monitor().status();
         if status.role == Role::Leader {
             let term = status.term;
@@ -62,6 +64,7 @@ pub async fn run(node: Node) {
                 tracing::warn!(%error, "cannot apply the retention limits; trying again");
             }
         }
+
         select! {
             _ = node.stopped() => return,
             // Also after each new segment: a fast producer would fill many of them within a second.
@@ -80,6 +83,7 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
     }
+
     let command = Command::CountTime { term: uncounted.term, ms: ran.min(count_max(node)).as_millis() as u64 };
     // Without an append time, the last append time of the log stays that of the last record or command. This node does
     // not forward the command, because only the leader may count.
@@ -97,7 +101,9 @@ fn shortest_age_limit_ms(node: &Node) -> Option<u64> {
     let topics = node.monitor().state().topics;
     let has_records = |id: &u32| topics.partition(*id).is_some_and(|partition| partition.kept_records() > 0);
     let limits = topics.iter().filter_map(|topic| {
-        Some(topic.settings.limits().age_ms_max).filter(|ms| *ms > 0 && topic.partitions.iter().any(has_records))
+        let age_ms_max = topic.settings.limits().age_ms_max;
+        let applies = age_ms_max > 0 && topic.partitions.iter().any(has_records);
+        applies.then_some(age_ms_max)
     });
     limits.min()
 }
@@ -146,17 +152,24 @@ async fn apply(node: &Node, trim_points: &mut TrimPoints) -> Result<(), Box<dyn 
     if !trim_points.needs_search(&applied) {
         return Ok(());
     }
+
     node.durable(applied.last).await?;
     let reader = node.log_store().reader().clone();
     let mut searching = std::mem::take(trim_points);
-    let found;
-    (found, *trim_points) = blocking(move || (searching.find(&reader, &applied), searching)).await;
+    let search = move || {
+        let found = searching.find(&reader, &applied);
+        (found, searching)
+    };
+    let (found, searched) = blocking(search).await;
+    *trim_points = searched;
 
-    for points in found.points.chunks(TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES)) {
-        if let Outcome::Trimmed(trimmed) = node.submit_command(Command::ApplyRetention(points.to_vec())).await?
-            && let partitions @ 1.. = trimmed.len()
+    let partitions_max = TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES);
+    for points in found.points.chunks(partitions_max) {
+        let outcome = node.submit_command(Command::ApplyRetention(points.to_vec())).await?;
+        if let Outcome::Trimmed(trimmed) = outcome
+            && !trimmed.is_empty()
         {
-            tracing::info!(partitions, "trimmed by retention");
+            tracing::info!(partitions = trimmed.len(), "trimmed by retention");
         }
     }
     found.unreadable.map_or(Ok(()), |error| Err(error.into()))

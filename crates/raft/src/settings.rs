@@ -7,8 +7,8 @@ use seedlog_trace::Tracer;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
-/// The allowed heartbeats. The shortest one allows for a round trip and a sync. With the longest one, an election begins
-/// within about a minute.
+/// The allowed heartbeats. The shortest one allows for a round trip and a sync. With the longest one, an election
+/// begins within about a minute.
 pub const HEARTBEAT_MS: RangeInclusive<u64> = 10..=10_000;
 /// A follower stands for election after this many heartbeat intervals without a heartbeat.
 const ELECTION_HEARTBEATS: Range<u64> = 4..8;
@@ -90,13 +90,13 @@ impl NodeConfig {
         }
     }
 
-    /// How long this node waits for a peer's answer: the longest time that a follower waits for a heartbeat.
+    /// How long this node waits for a peer's response: the longest time that a follower waits for a heartbeat.
     pub(crate) fn patience(&self) -> Duration {
         self.heartbeat * ELECTION_HEARTBEATS.end as u32
     }
 
-    /// How long a voter may be silent and still count as reachable. A leader that has heard no majority for half of this
-    /// time accepts no more writes.
+    /// How long a voter may be silent and still count as reachable. A leader that has heard no majority for half of
+    /// this time accepts no more writes.
     pub(crate) fn silence_max(&self) -> Duration {
         2 * self.patience()
     }
@@ -116,9 +116,11 @@ impl NodeConfig {
     pub(crate) fn openraft(&self) -> Result<openraft::Config, String> {
         let heartbeat_ms = u64::try_from(self.heartbeat.as_millis()).unwrap_or(u64::MAX);
         if !HEARTBEAT_MS.contains(&heartbeat_ms) {
-            let (least, most) = (HEARTBEAT_MS.start(), HEARTBEAT_MS.end());
+            let least = HEARTBEAT_MS.start();
+            let most = HEARTBEAT_MS.end();
             return Err(format!("a heartbeat of {:?} is not between {least} and {most} ms", self.heartbeat));
         }
+
         let config = openraft::Config {
             cluster_name: format!("{:032x}", self.cluster_id),
             heartbeat_interval: heartbeat_ms,

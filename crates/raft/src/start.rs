@@ -4,14 +4,16 @@ use crate::backlog::Backlog;
 use crate::coordinator;
 use crate::copies;
 use crate::error::StartError;
+use crate::group_queue;
 use crate::journal::{self, EndedCalls, Journal};
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
-use crate::node::{Group, Node, reason_of};
+use crate::node::{Node, RaftGroup, reason_of};
 use crate::peer::{Forwarder, Network, Peers};
 use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
+use crate::readiness::Readiness;
 use crate::ready;
 use crate::relocation;
 use crate::repair::context::StartContext;
@@ -28,7 +30,7 @@ use crate::storage::log_store::LogStore;
 use crate::storage::purge;
 use crate::storage::recent_entries::RecentEntries;
 use crate::storage::shared::{SharedLog, SharedState};
-use crate::storage::state_machine::{Raft, StateMachine};
+use crate::storage::state_machine::{CurrentSnapshot, Raft, StateMachine};
 use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
@@ -41,7 +43,7 @@ use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{blocking, buggify, select, spawn, watch};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use tokio::sync::{Mutex, Semaphore};
@@ -72,120 +74,137 @@ impl Node {
         context: StartContext,
     ) -> Result<Node, StartError> {
         let raft_config = Arc::new(raft_config(&config)?);
-        let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
-        let (addresses, counters) = (context.addresses.clone(), context.counters.clone());
         // The membership has the address that this node had when it was added.
-        addresses.set(config.node_id, &config.rpc_addr);
-        let was_member = AtomicBool::new(context.was_member);
-        let opener = LogOpener {
-            config: log_config(&config, owner),
-            vote: VoteFile::new(disk.clone(), &group_dir, owner),
-            tail_lost: TailLostFile::new(disk.clone(), &group_dir, owner),
-            peers: Peers::new(owner, config.dialer.clone(), addresses.clone(), config.patience()),
-            disk: disk.clone(),
-            dir: group_dir.clone(),
-            context,
-            pause: config.heartbeat,
-        };
-        let (peers, tail_lost_file) = (opener.peers.clone(), opener.tail_lost.clone());
-        let Ready { opened, vote, is_tail_lost, repaired } = opener.open().await?;
-        if let Some(torn) = &opened.recovered.torn {
-            tracing::warn!(%torn, "cut off the last write, which a crash interrupted");
-        }
-        for (file, damage) in &opened.recovered.rewritten_states {
-            let file = file.display();
-            tracing::warn!(%file, %damage, "wrote a damaged state file again, from the entries before it");
-        }
-        let mut past = Past { vote, last: opened.recovered.last, is_tail_lost };
+        context.addresses.set(config.node_id, &config.rpc_addr);
 
-        let sync_latency = SyncLatency::measure(disk, &group_dir, config.heartbeat).await;
+        let opener = log_opener(disk.clone(), &group_dir, &config, context);
+        let Ready { opened, vote, is_tail_lost, repaired } = opener.open().await?;
+        report_recovery(&opened);
+        let mut past = Past { vote, last: opened.recovered.last, is_tail_lost };
+        let sync_latency = SyncLatency::measure(disk.clone(), &group_dir, config.heartbeat).await;
+
         let stop = Stop::default();
         let (storage, state_machine) = Storage::start(&opener, opened, vote, &config, &stop);
         let snapshot = state_machine.current_snapshot();
-        let forwarder = Forwarder::new(peers.clone(), config.response_timeout);
-        let network = Network { peers: peers.clone(), log: storage.log.shared().clone() };
+        let network = Network { peers: opener.peers.clone(), log: storage.log.shared().clone() };
         let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine).await;
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
+
         let members = membership(&raft).await?;
-        copies::refuse(opener.disk.clone(), &group_dir, &members, &config).await?;
-        begin_elections(&raft, &members, &peers, &config, &mut past, &tail_lost_file).await?;
+        copies::refuse(disk, &group_dir, &members, &config).await?;
+        begin_elections(&raft, &members, &opener.peers, &config, &mut past, &opener.tail_lost).await?;
+
         // A node that is the only voter waits for no heartbeat.
-        if !membership(&raft).await?.voter_ids().eq([config.node_id]) {
+        let is_only_voter = membership(&raft).await?.voter_ids().eq([config.node_id]);
+        if !is_only_voter {
             warn_of_a_slow_disk(&sync_latency);
         }
 
-        let freed = watch::channel(0).0;
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
-        let freeing = purge::run(
-            raft.clone(),
-            storage.log.clone(),
-            snapshot,
-            storage.state.clone(),
-            storage.progress.clone(),
-            freed.clone(),
-            config.log.clone(),
-        );
-        spawn_until_stopped(&stop, freeing);
-        let (ended_calls, calls) = EndedCalls::new(config.tracer.clone());
-        let pristine = past.is_empty() && !config.bootstrap;
-        let backlog = Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4);
-        let process = Process {
-            addresses,
-            disk_space: storage.disk_space,
-            in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
-            freeing: Arc::new(Semaphore::new(crate::produce::FREEING_BYTES_MAX)),
-            topic_changes: Arc::new(Semaphore::new(crate::topics::CHANGES_MAX)),
-            measuring: Arc::default(),
-            reads: Arc::new(Semaphore::new(Budget::current().reads())),
-            peer_streams_end: watch::channel(false).0,
-            stop,
-            sync_latency,
-            counters,
-            ended_calls,
-            config,
-        };
-        let (coordinator, group_requests) = crate::group_queue::Queue::new();
-        let node = Node {
-            group: Arc::new(Group {
-                process,
-                server_metrics: raft.server_metrics(),
-                raft,
-                peers,
-                forwarder,
-                coordinator,
-                log_store: storage.log,
-                repairer: storage.repairer,
-                queue: storage.queue,
-                progress: storage.progress,
-                state: storage.state,
-                freed,
-                held_back: watch::channel(None).0,
-                disk_full_refusals: watch::channel(0).0,
-                backlog,
-                pending_growth: PendingGrowth::new(),
-                late_clock: LateClock::default(),
-                late_majority: LateClock::default(),
-                change_lock: Mutex::new(()),
-                transfer_term: AtomicU64::new(0),
-                level_proposed: AtomicU32::new(0),
-                pristine,
-                is_out_of_service: watch::channel(false).0,
-                has_formed: AtomicBool::new(false),
-                is_leader_silent: AtomicBool::new(false),
-                catch_up: CatchUp::default(),
-                is_disk_stalled: AtomicBool::new(false),
-                was_member,
-                is_removed: AtomicBool::new(false),
-                tail_lost: TailLost::new(tail_lost_file, past.is_tail_lost),
-                repaired,
-            }),
-        };
+        storage.spawn_purge(&raft, snapshot, &config, &stop);
+
+        let (ended_calls, traced_calls) = EndedCalls::new(config.tracer.clone());
+        let (coordinator, group_requests) = group_queue::Queue::new();
+        let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
+        let group = new_raft_group(process, raft, storage, coordinator, &opener, &past, repaired);
+        let node = Node { group: Arc::new(group) };
+
         spawn_tasks(&node);
         spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         if node.config().tracer.is_on() {
-            drop(spawn(journal::run(node.clone(), calls)));
+            drop(spawn(journal::run(node.clone(), traced_calls)));
         }
         Ok(node)
+    }
+}
+
+fn log_opener(disk: Arc<dyn Disk>, dir: &Path, config: &NodeConfig, context: StartContext) -> LogOpener {
+    let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
+    LogOpener {
+        config: log_config(config, owner),
+        vote: VoteFile::new(disk.clone(), dir, owner),
+        tail_lost: TailLostFile::new(disk.clone(), dir, owner),
+        peers: Peers::new(owner, config.dialer.clone(), context.addresses.clone(), config.patience()),
+        disk,
+        dir: dir.to_owned(),
+        context,
+        pause: config.heartbeat,
+    }
+}
+
+fn report_recovery(opened: &Opened) {
+    if let Some(torn) = &opened.recovered.torn {
+        tracing::warn!(%torn, "cut off the last write, which a crash interrupted");
+    }
+    for (file, damage) in &opened.recovered.rewritten_states {
+        let file = file.display();
+        tracing::warn!(%file, %damage, "wrote a damaged state file again, from the entries before it");
+    }
+}
+
+fn new_process(
+    config: NodeConfig,
+    context: &StartContext,
+    storage: &Storage,
+    stop: Stop,
+    sync_latency: SyncLatency,
+    ended_calls: EndedCalls,
+) -> Process {
+    Process {
+        addresses: context.addresses.clone(),
+        disk_space: storage.disk_space.clone(),
+        in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
+        freeing: Arc::new(Semaphore::new(crate::produce::FREEING_BYTES_MAX)),
+        topic_changes: Arc::new(Semaphore::new(crate::topics::CHANGES_MAX)),
+        measuring: Arc::default(),
+        reads: Arc::new(Semaphore::new(Budget::current().reads())),
+        peer_streams_end: watch::channel(false).0,
+        stop,
+        sync_latency,
+        counters: context.counters.clone(),
+        ended_calls,
+        config,
+    }
+}
+
+fn new_raft_group(
+    process: Process,
+    raft: Raft,
+    storage: Storage,
+    coordinator: group_queue::Queue,
+    opener: &LogOpener,
+    past: &Past,
+    repaired: Option<usize>,
+) -> RaftGroup {
+    let config = &process.config;
+    RaftGroup {
+        server_metrics: raft.server_metrics(),
+        raft,
+        peers: opener.peers.clone(),
+        forwarder: Forwarder::new(opener.peers.clone(), config.response_timeout),
+        coordinator,
+        log_store: storage.log,
+        repairer: storage.repairer,
+        queue: storage.queue,
+        progress: storage.progress,
+        state: storage.state,
+        freed: storage.freed,
+        held_back: watch::channel(None).0,
+        disk_full_refusals: watch::channel(0).0,
+        backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
+        pending_growth: PendingGrowth::new(),
+        late_clock: LateClock::default(),
+        late_majority: LateClock::default(),
+        change_lock: Mutex::new(()),
+        transfer_term: AtomicU64::new(0),
+        level_proposed: AtomicU32::new(0),
+        pristine: past.is_empty() && !config.bootstrap,
+        has_formed: AtomicBool::new(false),
+        readiness: Readiness::new(opener.context.was_member),
+        catch_up: CatchUp::default(),
+        tail_lost: TailLost::new(opener.tail_lost.clone(), past.is_tail_lost),
+        repaired,
+        process,
     }
 }
 
@@ -198,7 +217,9 @@ fn spawn_tasks(node: &Node) {
     drop(spawn(scrub::run(node.clone())));
     drop(spawn(tail_recovery::run(node.clone())));
     drop(spawn(ready::run(node.clone())));
-    let (stop, probe) = (node.group.process.stop.clone(), node.disk_space().clone().probe());
+
+    let stop = node.group.process.stop.clone();
+    let probe = node.disk_space().clone().probe();
     spawn_until_stopped(&node.group.process.stop, async move { stop.fail(probe.await) });
 }
 
@@ -227,6 +248,7 @@ fn log_config(config: &NodeConfig, owner: Identity) -> Config {
     if buggify!("one_open_segment") {
         log_config.open_segments_max = 1;
     }
+
     if buggify!("growing_index") {
         log_config.grown_segment_bytes_max = log_config.segment_bytes_max;
     }
@@ -243,6 +265,7 @@ struct Storage {
     queue: Queue,
     repairer: SegmentRepairer,
     disk_space: Arc<DiskSpace>,
+    freed: watch::Sender<u64>,
 }
 
 impl Storage {
@@ -261,6 +284,7 @@ impl Storage {
         let shared = SharedLog::new(recent, vote, recovered.committed.map(types::log_id));
         let shared = Arc::new(shared.with_journal(Journal::new(config.tracer.is_on())));
         let start = reader.first_checkpoint();
+
         let queue = writer::start(writer::Parts {
             log,
             reader: reader.clone(),
@@ -269,6 +293,7 @@ impl Storage {
             disk_space: disk_space.clone(),
             stop: stop.clone(),
         });
+
         let repairer = SegmentRepairer::new(disk.clone(), dir.clone(), opener.config.clone(), reader.clone());
         let (repair_queue, worker) = live::repair_queue(live::Parts {
             repairer: repairer.clone(),
@@ -280,12 +305,28 @@ impl Storage {
             pause: config.heartbeat,
             stop: stop.clone(),
         });
+
         let log = LogStore::new(shared, queue.clone(), reader, repair_queue);
         let progress = Progress::new((&recovered.checkpoint).into());
         let state_machine = StateMachine::new(recovered.checkpoint, start, log.clone(), progress.clone());
         let state = state_machine.shared_state();
         spawn_until_stopped(stop, worker.run(state.clone()));
-        (Storage { log, state, progress, queue, repairer, disk_space }, state_machine)
+
+        let freed = watch::channel(0).0;
+        (Storage { log, state, progress, queue, repairer, disk_space, freed }, state_machine)
+    }
+
+    fn spawn_purge(&self, raft: &Raft, snapshot: CurrentSnapshot, config: &NodeConfig, stop: &Stop) {
+        let purging = purge::run(
+            raft.clone(),
+            self.log.clone(),
+            snapshot,
+            self.state.clone(),
+            self.progress.clone(),
+            self.freed.clone(),
+            config.log.clone(),
+        );
+        spawn_until_stopped(stop, purging);
     }
 }
 
@@ -324,6 +365,7 @@ async fn begin_elections(
     }
     peers.set_may_stand(!past.is_tail_lost);
     raft.runtime_config().elect(!past.is_tail_lost);
+
     if past.is_empty() && config.bootstrap {
         begin_cluster(raft, config).await?;
     } else if is_alone && !past.is_tail_lost {
@@ -336,10 +378,12 @@ async fn begin_elections(
 /// Whether a log that names this node as the only voter has lost the entries that made other nodes voters. The proof is
 /// a vote for another node, in a later term than that of the last entry.
 async fn has_lost_its_voters(raft: &Raft, node_id: u64, past: &Past) -> Result<bool, StartError> {
-    let followed = past.vote.map(|vote| vote.leader_id).filter(|other| other.voted_for != node_id);
-    let Some(other) = followed.filter(|other| Some(other.term) > past.last.map(|last| last.term)) else {
+    let Some(vote) = past.vote else { return Ok(false) };
+    let other = vote.leader_id;
+    let is_later_term = past.last.is_none_or(|last| other.term > last.term);
+    if other.voted_for == node_id || !is_later_term {
         return Ok(false);
-    };
+    }
     if did_vote(raft, other.voted_for).await? {
         return Ok(false);
     }
@@ -361,7 +405,8 @@ async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartErro
 
 fn warn_of_a_slow_disk(sync_latency: &SyncLatency) {
     let Some(least) = sync_latency.heartbeat_least() else { return };
-    let (sync, heartbeat) = (sync_latency.sync.unwrap_or_default(), sync_latency.heartbeat);
+    let sync = sync_latency.sync.unwrap_or_default();
+    let heartbeat = sync_latency.heartbeat;
     tracing::warn!(
         "a sync of this node's disk takes {sync:?}, and the heartbeat is {heartbeat:?}: followers may replace a healthy \
          leader; set heartbeat-ms to {} or more on every node",
@@ -384,7 +429,7 @@ async fn did_vote(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
     raft.with_raft_state(voted).await.map_err(|fatal| StartError::Raft(fatal.to_string()))
 }
 
-/// Stops the node when openraft ends, and openraft when the node stops. Meanwhile, counts the changes of the leader.
+/// Stops the node when openraft ends, and openraft when the node stops. Meanwhile, counts the leader changes.
 async fn supervise(raft: Raft, stop: Stop, shared: Arc<SharedLog>) {
     // This channel closes when openraft ends. The full metrics would also close, but they change with every record.
     let mut until_ended = raft.server_metrics();
@@ -397,6 +442,7 @@ async fn supervise(raft: Raft, stop: Stop, shared: Arc<SharedLog>) {
             }
             last_leader = leader;
         }
+
         select! {
             _ = stop.stopped() => break,
             changed = until_ended.changed() => if changed.is_err() {

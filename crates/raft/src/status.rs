@@ -55,7 +55,7 @@ pub struct Member {
     pub matched_index: Option<u64>,
 }
 
-/// The id of a node for Kafka's clients: the low 31 bits. The leader adds no member whose broker id is taken.
+/// The id of a node for Kafka clients: the low 31 bits. The leader adds no member whose broker id is taken.
 pub fn broker_id(node_id: u64) -> i32 {
     (node_id & i32::MAX as u64) as i32
 }
@@ -67,15 +67,22 @@ impl Member {
 }
 
 pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
-    let (applied, addresses, stopped) = (node.progress().now(), node.addresses(), node.stop_reason().is_some());
+    let applied = node.progress().now();
+    let addresses = node.addresses();
+    let stopped = node.stop_reason().is_some();
     let membership = metrics.membership_config.membership();
     let matched = |id: &u64| metrics.replication.as_ref()?.get(id)?.as_ref().map(|matched| matched.index);
+    let is_being_promoted = |id: &u64| match &membership.get_joint_config()[..] {
+        [from, to] => !from.contains(id) && to.contains(id),
+        _ => false,
+    };
+
     let members = membership.nodes().map(|(id, peer)| Member {
         node_id: *id,
         name: peer.name.clone(),
         rpc_addr: addresses.of(*id, &peer.rpc_addr),
         voter: membership.voter_ids().any(|voter| voter == *id),
-        is_being_promoted: matches!(&membership.get_joint_config()[..], [from, to] if !from.contains(id) && to.contains(id)),
+        is_being_promoted: is_being_promoted(id),
         level: peer.level,
         matched_index: matched(id),
     });

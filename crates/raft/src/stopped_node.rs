@@ -1,4 +1,4 @@
-//! What the files of a stopped node say about its place in its cluster.
+//! What the files of a stopped node say about its role in its cluster.
 
 use crate::repair::tail_lost::TailLostFile;
 use crate::storage::vote::VoteFile;
@@ -23,8 +23,8 @@ pub struct StoppedNode {
 }
 
 impl StoppedNode {
-    /// Reads the vote and the markers of the stopped node `me` in the data directory `root`. `membership` is the payload
-    /// of the newest membership entry in its log.
+    /// Reads the vote and the markers of the stopped node `me` in the data directory `root`. `membership` is the
+    /// payload of the newest membership entry in its log.
     ///
     /// # Errors
     /// If a file cannot be read, is damaged, or belongs to another node.

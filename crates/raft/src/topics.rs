@@ -1,4 +1,5 @@
-//! [`Topics`] finds and creates topics, and registers producers. A [`Topic`] gives its partitions and is changed or deleted.
+//! [`Topics`] finds and creates topics, and registers producers. A [`Topic`] gives its partitions and is changed or
+//! deleted.
 
 use crate::error::{ProduceError, ReadError};
 use crate::monitor::Monitor;
@@ -11,7 +12,7 @@ use seedlog_log::{
 use seedlog_runtime::clock;
 use std::sync::Arc;
 
-/// How many changes of topics a node has under way. The outcome of each has all partitions of its topic: up to 1.5 MB.
+/// How many topic changes a node runs at once. The outcome of each has all partitions of its topic: up to 1.5 MB.
 pub(crate) const CHANGES_MAX: usize = 4;
 
 #[derive(Clone)]
@@ -19,7 +20,8 @@ pub struct Topics {
     node: Node,
 }
 
-/// A topic with the partitions that it had when it was found. The handle never refers to a later topic of the same name.
+/// A topic with the partitions that it had when it was found. The handle never refers to a later topic of the same
+/// name.
 #[derive(Clone)]
 pub struct Topic {
     node: Node,
@@ -37,10 +39,12 @@ impl Node {
             let reason = format!("{CHANGES_MAX} other changes of topics have been under way for {longest:?}");
             return Err(ProduceError::Busy { reason });
         };
-        // The change goes on if its caller stops waiting, so a task holds the turn.
+
+        // The change continues if its caller stops waiting, so a task holds the turn.
         let node = self.clone();
-        let outcome = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) }).await;
-        topic_of(outcome.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?.0?)
+        let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) });
+        let (outcome, _turn) = task.await.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?;
+        topic_of(outcome?)
     }
 }
 
@@ -55,7 +59,8 @@ impl Topics {
     /// The topic with this name in the applied state of this node, which may be old.
     pub fn local(&self, name: &str) -> Option<Topic> {
         let topics = &self.node.applied().state.topics;
-        Some(Topic { node: self.node.clone(), partitions: topics.get(topics.find(name)?)?.partitions.clone() })
+        let topic = topics.get(topics.find(name)?)?;
+        Some(Topic { node: self.node.clone(), partitions: topic.partitions.clone() })
     }
 
     /// Returns when this node has applied all entries that were committed before this call.
@@ -95,8 +100,8 @@ impl Topics {
         topic_of(state.try_out(command)?)
     }
 
-    /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not hand
-    /// out an id that a client still uses.
+    /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not
+    /// hand out an id that a client still uses.
     ///
     /// # Errors
     /// As [`Partition::produce`].

@@ -8,27 +8,38 @@ use seedlog_runtime::select;
 
 impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset. It can be smaller than
-    /// `first_offset`, because it never passes the end of the partition. When this function returns, this node has freed
-    /// the segments that no partition needs.
+    /// `first_offset`, because it never passes the end of the partition. When this function returns, this node has
+    /// freed the segments that no partition needs.
     ///
     /// # Errors
     /// If the trim was not committed, the topic was deleted, or the node stopped before it freed the space.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, TrimError> {
-        // Trims may use the reserve of a full disk, so one that deletes nothing writes nothing.
-        let is_done = first_offset <= self.range().0;
-        let first_offset = match if is_done { self.confirmed_range().await.ok() } else { None } {
-            Some((first_offset, _)) => first_offset,
-            None => match self.node.submit_command(Command::Trim(vec![(self.id, first_offset)])).await? {
-                Outcome::Trimmed(points) if points.len() == 1 => points[0].ok_or(Refusal::UnknownTopic.into()),
-                other => Err(ProduceError::unexpected(&other)),
-            }?,
-        };
+        let first_offset = self.commit_trim(first_offset).await?;
         self.wait_until(|partition| partition.first_offset >= first_offset).await;
-        let (deleted_end, mut freed) = (self.node.applied().state.deleted_end, self.node.group.freed.subscribe());
+
+        let deleted_end = self.node.applied().state.deleted_end;
+        let mut freed = self.node.group.freed.subscribe();
         select! {
             reason = self.node.stopped() => Err(TrimError::Stopped(reason)),
             // The channel closes only when the node stops.
             _ = freed.wait_for(|freed| *freed >= deleted_end) => Ok(first_offset),
+        }
+    }
+
+    /// Returns the new first offset.
+    async fn commit_trim(&self, first_offset: u64) -> Result<u64, ProduceError> {
+        // Trims may use the reserve of a full disk, so one that deletes nothing writes nothing.
+        let (local_first, _) = self.range();
+        if first_offset <= local_first
+            && let Ok((confirmed_first, _)) = self.confirmed_range().await
+        {
+            return Ok(confirmed_first);
+        }
+
+        let command = Command::Trim(vec![(self.id, first_offset)]);
+        match self.node.submit_command(command).await? {
+            Outcome::Trimmed(points) if points.len() == 1 => points[0].ok_or(Refusal::UnknownTopic.into()),
+            other => Err(ProduceError::unexpected(&other)),
         }
     }
 

@@ -110,6 +110,7 @@ impl Limited<'_> {
         if bytes_max == 0 || appended_bytes <= bytes_max {
             return Ok(0);
         }
+
         let facts = SizeFacts { appended_bytes, relocated_bytes, bytes_max, boundary: reader.last_boundary(index) };
         if known.fitting == Some(facts) {
             return Ok(0);

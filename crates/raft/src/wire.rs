@@ -117,6 +117,7 @@ pub fn entry_to_log(entry: v1::Entry) -> Result<Entry, Malformed> {
         v1::Kind::Command => Kind::Command,
         v1::Kind::Unspecified => return Err(Malformed { what: "kind of entry" }),
     };
+
     let v1::LogId { term, index } = need(entry.id, "entry id")?;
     let payload = intact(entry.payload, entry.payload_crc)?;
     let received = Entry { id: EntryId { term, index }, kind, time_ms: entry.time_ms, payload };
@@ -258,7 +259,8 @@ mod tests {
 
     #[test]
     fn an_entry_with_one_changed_bit_is_refused_and_one_without_checksums_is_not() {
-        let (id, payload) = (EntryId { term: 3, index: 9 }, Bytes::from_static(b"payload").into());
+        let id = EntryId { term: 3, index: 9 };
+        let payload = Bytes::from_static(b"payload").into();
         let sent = entry_from_log(Entry { id, kind: Kind::Records, time_ms: 5, payload });
         let damages: [fn(&mut v1::Entry); 5] = [
             |entry| entry.id.as_mut().unwrap().term ^= 4,

@@ -1,8 +1,9 @@
-//! Makes the spans of calls that are over. A majority is enough for an answer, so peers and the leader's own disk may still
-//! write the entry.
+//! Makes the spans of calls that are over. A majority is enough for a response, so peers and the leader's own disk may
+//! still write the entry.
 //!
-//! The spans of a call wait until all of them have the entry, or for [`ANSWERS_MAX`]. A peer that has been silent for longer
-//! is not waited for. Then each peer without an answer, and a disk that has not finished, gets a span that says so.
+//! The spans of a call wait until all of them have the entry, or for [`ANSWERS_MAX`]. A peer that has been silent for
+//! longer is not waited for. Then each peer without a response, and a disk that has not finished, gets a span that says
+//! so.
 
 use super::ended::{EndedCall, Message};
 use super::spans::spans_of;
@@ -13,7 +14,7 @@ use seedlog_runtime::{clock, select};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long after its answer a call waits for the slowest node.
+/// How long after its response a call waits for the slowest node.
 const ANSWERS_MAX: Duration = Duration::from_secs(1);
 
 /// Exports the spans of the calls in turn, until the node has stopped.
@@ -41,7 +42,8 @@ pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
 
 /// Returns the peers that do not have the call's entry. Waits for this node's own disk, too.
 async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<u64> {
-    let (me, deadline) = (node.config().node_id, call.kept.ended + ANSWERS_MAX);
+    let me = node.config().node_id;
+    let deadline = call.kept.ended + ANSWERS_MAX;
     let is_silent = |peer: &u64| node.peers().contact().is_silent(*peer, node.config().patience());
     let mut metrics = node.raft().metrics();
     loop {
@@ -52,10 +54,12 @@ async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<u64> {
             let lacks = nodes.filter(|(_, last)| last.as_ref().map(types::entry_id) < Some(call.entry));
             lacks.map(|(node_id, _)| *node_id).collect()
         };
+
         let peers = || lacking.iter().copied().filter(|node_id| *node_id != me);
         if lacking.iter().all(|node_id| *node_id != me && is_silent(node_id)) || clock::now() >= deadline {
             return peers().collect();
         }
+
         select! {
             changed = metrics.changed() => if changed.is_err() {
                 return peers().collect();

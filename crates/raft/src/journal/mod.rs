@@ -80,8 +80,8 @@ impl Journal {
         }
     }
 
-    /// The steps that had the entry, which was proposed at `since`: at most one for each action. A step is missing if it
-    /// has not ended yet, or if the journal has forgotten it.
+    /// The steps that had the entry, which was proposed at `since`: at most one for each action. A step is missing if
+    /// it has not ended yet, or if the journal has forgotten it.
     pub fn steps_of(&self, entry: EntryId, since: Instant) -> Vec<Step> {
         let mut found: Vec<Step> = Vec::new();
         let Some(journal) = &self.steps else { return found };
@@ -120,7 +120,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_entry_finds_the_first_step_that_reaches_it() {
-        let (journal, start) = (Journal::new(true), clock::now());
+        let journal = Journal::new(true);
+        let start = clock::now();
         let at = |ms: u32| start + ms * MS;
         let write = |last, ms| journal.note(Some(last), [(Action::Write, at(ms), at(ms + 1))]);
         write(id(1, 4), 100);
@@ -140,7 +141,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_steps_of_an_earlier_leader_and_from_before_the_call_are_others() {
-        let (journal, start) = (Journal::new(true), clock::now());
+        let journal = Journal::new(true);
+        let start = clock::now();
         journal.note(Some(id(1, 20)), [(Action::Write, start, start + 100 * MS)]);
         journal.note(Some(id(2, 11)), [(Action::Write, start, start + 200 * MS)]);
         let ended = |entry, since| journal.steps_of(entry, since).first().map(|step| step.ended - start);
@@ -152,9 +154,12 @@ mod tests {
 
     #[tokio::test]
     async fn the_journal_is_bounded_and_its_readers_miss_no_step_that_is_left() {
-        let (journal, now) = (Journal::new(true), clock::now());
+        let journal = Journal::new(true);
+        let now = clock::now();
         let note = |count: usize| {
-            (0..count).for_each(|index| journal.note(Some(id(1, index as u64)), [(Action::Apply, now, now)]));
+            for index in 0..count {
+                journal.note(Some(id(1, index as u64)), [(Action::Apply, now, now)]);
+            }
         };
         note(3);
         let (steps, next) = journal.since(1);
@@ -167,7 +172,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_journal_without_readers_notes_nothing() {
-        let (journal, now) = (Journal::new(false), clock::now());
+        let journal = Journal::new(false);
+        let now = clock::now();
         journal.note(Some(id(1, 1)), [(Action::Apply, now, now)]);
         assert_eq!(journal.since(0), (vec![], 0));
     }

@@ -53,6 +53,7 @@ impl Traced {
             let steps = node.journal().steps_of(entry, kept.call.began());
             return node.group.process.ended_calls.add(EndedCall { kept, proposed, entry, steps });
         }
+
         let below_call = Spans::new(node, &kept.call.context);
         let propose = below_call.span("propose", kept.call.began(), proposed);
         let rest = match forward {
@@ -126,7 +127,8 @@ impl<'a> Spans<'a> {
 /// The spans of an entry that this node committed as leader. `silent` are the peers that have not answered.
 pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
     let EndedCall { kept, proposed, entry, steps } = call;
-    let (proposed, context) = (*proposed, &kept.call.context);
+    let proposed = *proposed;
+    let context = &kept.call.context;
     let below_call = Spans::new(node, context);
     let step = |action| steps.iter().find(|step| step.action == action);
     let committed = step(Action::Commit).map_or(kept.ended, |step| step.ended);
@@ -142,10 +144,12 @@ pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
             Span { error, ..below_commit.span("write", proposed, clock::now()) }
         }
     });
+
     let replicate = |peer: u64, began, ended| {
         let attributes = vec![("peer", name_of(node, peer))];
         Span { kind: Kind::Client, attributes, ..below_commit.span("replicate", began, ended) }
     };
+
     for Step { action, began, ended, .. } in steps {
         spans.push(match action {
             Action::Write => below_commit.span("write", *began, *ended),

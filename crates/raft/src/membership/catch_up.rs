@@ -39,9 +39,13 @@ mod tests {
     #[test]
     fn the_allowed_lag_grows_with_the_rate_of_commits() {
         let catch_up = CatchUp::default();
-        (1..=20).for_each(|heartbeat| catch_up.note(Some(1000 * heartbeat)));
+        for heartbeat in 1..=20 {
+            catch_up.note(Some(1000 * heartbeat));
+        }
         assert_eq!(catch_up.index(Some(20_000)), 13_000);
-        (0..HEARTBEATS).for_each(|_| catch_up.note(Some(20_000)));
+        for _ in 0..HEARTBEATS {
+            catch_up.note(Some(20_000));
+        }
         assert_eq!(catch_up.index(Some(20_000)), 20_000 - LAG_MAX);
         // Another node has led meanwhile.
         catch_up.note(None);

@@ -41,9 +41,12 @@ impl Membership {
     /// replaces it, and does not count. Other variants of [`ChangeError`] as usual.
     pub async fn add_learner(&self, node_id: u64, peer: Peer) -> Result<(), ChangeError> {
         let lock = self.try_lock_changes()?;
-        let (members, budget) = (self.node.monitor().status().members, Budget::current());
+        let members = self.node.monitor().status().members;
+        let budget = Budget::current();
         if members.len() >= budget.nodes() && members.iter().all(|member| member.name != peer.name) {
-            let (count, mib, most) = (members.len(), budget.bytes() >> 20, budget.nodes());
+            let count = members.len();
+            let mib = budget.bytes() >> 20;
+            let most = budget.nodes();
             let reason = format!(
                 "the cluster has {count} nodes, and the {mib} MiB of its leader allow {most}: remove a node, or raise \
                  --memory"
@@ -133,6 +136,7 @@ impl Membership {
         if !member.voter {
             return self.change(lock, ChangeMembers::RemoveNodes(BTreeSet::from([node_id]))).await;
         }
+
         let mut others = voters(&status);
         others.remove(&node_id);
         if others.is_empty() {
@@ -162,7 +166,7 @@ impl Membership {
         self.change(lock, ChangeMembers::Batch(both)).await
     }
 
-    /// Waits until this node makes no other change, and until the last change of the leader before it is committed.
+    /// Waits until this node makes no other change, and until the previous leader's last change is committed.
     pub(crate) async fn lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
         let locked = async {
             let lock = self.node.group.change_lock.lock().await;
@@ -181,6 +185,7 @@ impl Membership {
             let memberships = &state.membership_state;
             !state.server_state.is_leader() || memberships.committed().log_id() == memberships.effective().log_id()
         };
+
         // A look at the state itself changes the other metrics.
         let relevant = |metrics: &RaftMetrics<TypeConfig>| (metrics.current_leader, metrics.last_applied);
         loop {
@@ -188,6 +193,7 @@ impl Membership {
             if !matches!(self.node.raft().with_raft_state(is_settled).await, Ok(false)) {
                 return;
             }
+
             while relevant(&news.borrow_watched()) == seen {
                 if news.changed().await.is_err() {
                     return;
@@ -210,14 +216,12 @@ impl Membership {
             // A leader that is cut off does not know its successor.
             return self.node.read_log_id_here().await.map(drop).map_err(super::level::not_read);
         }
+
         let to = self.successor(&status, to).await?;
         self.node.group.transfer_term.fetch_max(status.term, Ordering::Relaxed);
-        self.node
-            .raft()
-            .trigger()
-            .transfer_leader(to)
-            .await
-            .map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
+        let triggered = self.node.raft().trigger().transfer_leader(to).await;
+        triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
+
         let mut seen = self.node.raft().server_metrics();
         let other_leads = async {
             loop {
@@ -240,15 +244,16 @@ impl Membership {
     }
 
     pub(super) async fn change(&self, _: &ChangeLock<'_>, change: ChangeMembers<u64, Peer>) -> Result<(), ChangeError> {
-        // openraft lets a removed leader lead for a moment longer. In this time, the node must not change the membership:
-        // openraft would panic, or add the change to a log that is no longer the node's own.
+        // openraft lets a removed leader lead for a moment longer. In this time, the node must not change the
+        // membership: openraft would panic, or add the change to a log that is no longer the node's own.
         let me = self.node.config().node_id;
         let is_member = move |state: &RaftState<TypeConfig>| state.membership_state.effective().get_node(&me).is_some();
-        // If the disk stalls, openraft does not answer.
-        let answer = clock::timeout(LOCK_WAIT_MAX, self.node.raft().with_raft_state(is_member)).await;
-        if matches!(answer, Ok(Ok(false)) | Err(_)) {
+        // If the disk stalls, openraft does not respond.
+        let response = clock::timeout(LOCK_WAIT_MAX, self.node.raft().with_raft_state(is_member)).await;
+        if matches!(response, Ok(Ok(false)) | Err(_)) {
             return Err(ChangeError::NotLeader { leader: None });
         }
+
         // `false`: a removed voter leaves the cluster and does not stay as a learner.
         let changed = select! {
             // The change may already be on its way.

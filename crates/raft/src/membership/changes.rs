@@ -71,6 +71,7 @@ impl Changes {
                 (all.state, all.current_leader) == (rare.state, rare.current_leader)
                     && all.membership_config == rare.membership_config
             };
+
             if is_updated {
                 return;
             }

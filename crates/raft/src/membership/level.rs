@@ -1,5 +1,5 @@
-//! The cluster's feature level, see [`FeatureLevel`]. The committed membership says which level each member supports, so
-//! a member that is down counts with the level that it last reported.
+//! The cluster's feature level, see [`FeatureLevel`]. The committed membership says which level each member supports,
+//! so a member that is down counts with the level that it last reported.
 
 use super::change::ChangeLock;
 use crate::admission::Admission;
@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// After this time, the outcome of a raise counts as unknown. With the lock and the question for the current level, this
-/// is not longer than a forwarding node waits.
+/// After this time, the outcome of a raise counts as unknown. With the lock and the question for the current level,
+/// this is not longer than a forwarding node waits.
 const RAISE_MAX: Duration = Duration::from_secs(5);
 
 impl Membership {
@@ -46,6 +46,7 @@ impl Membership {
         for member in members.iter_mut().filter(|member| member.node_id == self.node.config().node_id) {
             member.level = self.node.config().level;
         }
+
         let level = members.iter().map(|member| member.level).max().unwrap_or_default();
         let lacking = members.iter().filter(|member| member.level < level).map(Member::shown);
         let lacking: Vec<String> = lacking.collect();
@@ -55,6 +56,7 @@ impl Membership {
         if level <= current {
             return Ok(());
         }
+
         // The command may take effect even if this call fails.
         self.node.group.level_proposed.fetch_max(level.0, Ordering::Relaxed);
         let payload = Command::RaiseLevel { term, level }.encode().into();
@@ -64,7 +66,10 @@ impl Membership {
             reason = self.node.stopped() => return Err(unknown(reason.to_string())),
             raised = clock::timeout(RAISE_MAX, self.node.raft().client_write(proposal)) => raised,
         };
-        match raised.map_err(|late| unknown(late.to_string()))?.map_err(|error| self.change_error(error))?.data {
+
+        let written = raised.map_err(|late| unknown(late.to_string()))?;
+        let response = written.map_err(|error| self.change_error(error))?;
+        match response.data {
             Outcome::LevelRaised { level } => {
                 tracing::info!("the cluster has feature level {level}");
                 Ok(())
@@ -89,7 +94,7 @@ impl Membership {
     }
 
     /// # Errors
-    /// If a node that supports this level cannot become a member, or if the node does not answer. With TLS, the second
+    /// If a node that supports this level cannot become a member, or if the node does not respond. With TLS, the second
     /// case includes a node whose certificate does not allow it to be one.
     pub(super) async fn may_join(&self, lock: &ChangeLock<'_>, node_id: u64, peer: &Peer) -> Result<(), ChangeError> {
         let level = self.settled_level(lock).await?;
@@ -97,13 +102,15 @@ impl Membership {
         if peer.level < level {
             return Err(ChangeError::TooOld { level, nodes: nodes() });
         }
+
         let mut others = self.node.monitor().status().members.into_iter().filter(|it| it.node_id != node_id);
         if let Some(other) = others.find(|other| broker_id(other.node_id) == broker_id(node_id)) {
             let advice = "start the new node with an empty data directory, so that it draws another id";
             let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.shown());
             return Err(ChangeError::Refused { reason });
         }
-        let answer = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
+
+        let response = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
         let silent = |status: tonic::Status| ChangeError::Refused {
             reason: format!(
                 "{} ({node_id:016x}) does not answer at {}: {}",
@@ -112,7 +119,7 @@ impl Membership {
                 status.message()
             ),
         };
-        answer.map(|_| ()).map_err(silent)
+        response.map(|_| ()).map_err(silent)
     }
 
     /// The cluster's level, or the one to which this leader may just be raising it.
@@ -138,6 +145,7 @@ impl Membership {
         if level <= supported {
             return Ok(());
         }
+
         let reason = format!(
             "the cluster has feature level {level}, and this node supports only level {supported}: start a newer version"
         );
@@ -168,7 +176,8 @@ impl Node {
             let decoded =
                 Decoded::of(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
             let admission = Admission::of(&decoded);
-            self.membership().supports_level(admission.level).map(|()| admission)
+            self.membership().supports_level(admission.level)?;
+            Ok(admission)
         };
         entries.iter().map(check).collect()
     }

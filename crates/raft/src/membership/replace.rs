@@ -45,6 +45,7 @@ impl Membership {
             (None, Some(peer)) => self.add_learner_locked(&lock, new, peer).await?,
             (None, None) => return Err(ChangeError::NoMember { node_id: new }),
         }
+
         self.caught_up(new).await?;
         let mut voters = voters(&self.leading_status()?);
         voters.remove(&old);
@@ -64,13 +65,16 @@ impl Membership {
         let deadline = clock::now() + CATCH_UP_MAX;
         loop {
             let status = self.leading_status()?;
-            let matched = status.members.iter().find(|member| member.node_id == node_id);
-            let matched = matched.ok_or(ChangeError::NoMember { node_id })?.matched_index;
-            let behind = status.last_index.map_or(0, |last| (last + 1).saturating_sub(matched.map_or(0, |at| at + 1)));
+            let member = status.members.iter().find(|member| member.node_id == node_id);
+            let matched = member.ok_or(ChangeError::NoMember { node_id })?.matched_index;
+            let leader_end = status.last_index.map_or(0, |last| last + 1);
+            let member_end = matched.map_or(0, |last| last + 1);
+            let behind = leader_end.saturating_sub(member_end);
             let heard = self.is_heard(node_id);
             if matched >= Some(status.caught_up_index) && heard {
                 return Ok(());
             }
+
             select! {
                 reason = self.node.stopped() => return Err(ChangeError::Stopped(reason)),
                 () = clock::sleep_until(deadline) => {
@@ -84,8 +88,8 @@ impl Membership {
         }
     }
 
-    /// Returns when a majority of `voters` has answered a new request of this leader. An earlier answer does not count,
-    /// because its voter may have died since.
+    /// Returns when a majority of `voters` has answered a new request of this leader. An earlier response does not
+    /// count, because its voter may have died since.
     ///
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
@@ -99,6 +103,7 @@ impl Membership {
             let is_silent = |member: &&Member| {
                 voters.contains(&member.node_id) && !self.is_heard_within(member.node_id, began.elapsed())
             };
+
             let silent: Vec<String> = status.members.iter().filter(is_silent).map(Member::shown).collect();
             let alive = voters.len() - silent.len();
             if alive > voters.len() / 2 {
@@ -108,7 +113,8 @@ impl Membership {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(ChangeError::Stopped(self.node.stopped().await)),
                 Err(_) => {
-                    let (voters, silent) = (voters.len(), silent.join(", "));
+                    let voters = voters.len();
+                    let silent = silent.join(", ");
                     return Err(ChangeError::NoLiveMajority { alive, voters, silent });
                 }
             }

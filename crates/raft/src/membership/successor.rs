@@ -19,7 +19,7 @@ impl Membership {
         let is_meant = |member: &&Member| to.is_none_or(|to| to == member.node_id);
         let other_voters = status.members.iter().filter(|member| member.voter && member.node_id != status.node_id);
         let mut asked: Vec<&Member> = other_voters.filter(is_meant).collect();
-        // The leader last asks the voters from which it has heard nothing, because their answers may take long.
+        // The leader last asks the voters from which it has heard nothing, because their responses may take long.
         asked.sort_by_key(|member| Reverse((self.is_heard(member.node_id), member.matched_index)));
         let node_id = status.node_id;
         let mut refusal = to.map_or(ChangeError::LastVoter { node_id }, |node_id| ChangeError::NoVoter { node_id });
@@ -37,8 +37,8 @@ impl Membership {
 
     /// Asks the voter for the end of its log. A voter that must not lead refuses the question.
     async fn can_lead(&self, member: &Member, status: &Status) -> Result<(), String> {
-        let answer = self.node.peers().pre_vote(member.node_id, &member.rpc_addr, status.term).await;
-        let last = answer.map_err(|error| refusal(&error))?.last.map_or(0, |last| last.index);
+        let response = self.node.peers().pre_vote(member.node_id, &member.rpc_addr, status.term).await;
+        let last = response.map_err(|error| refusal(&error))?.last.map_or(0, |last| last.index);
         match status.last_index.unwrap_or(0).saturating_sub(last) {
             0..=LAG_MAX => Ok(()),
             behind => Err(format!("its log is {behind} entries behind; try again later")),
@@ -48,8 +48,10 @@ impl Membership {
 
 fn refusal(error: &tonic::Status) -> String {
     // Only an error of the connection has a source. An error that the other node sent has none.
-    match error.code() == Code::DeadlineExceeded || error.source().is_some() {
-        true => format!("the leader does not reach it ({})", status_reason(error)),
-        false => status_reason(error),
+    let is_unreachable = error.code() == Code::DeadlineExceeded || error.source().is_some();
+    if is_unreachable {
+        format!("the leader does not reach it ({})", status_reason(error))
+    } else {
+        status_reason(error)
     }
 }

@@ -2,8 +2,8 @@
 //! it to a voter with the whole log, unless the repair is quick. A leader whose disk finishes no write does the same if
 //! the other voters are a majority without it, and so does a leader that a majority cannot call.
 //!
-//! A leader with a full disk asks each voter for its free space at that moment and remembers nothing. If no voter has space, the
-//! leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
+//! A leader with a full disk asks each voter for its free space at that moment and remembers nothing. If no voter has
+//! space, the leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
 
 use crate::error::ChangeError;
 use crate::node::Node;
@@ -35,6 +35,7 @@ pub async fn on_full_disk(node: Node) {
             _ = node.stopped() => return,
             () = transfer_from_full_disk(&node, &mut has_warned) => {}
         }
+
         select! {
             _ = node.stopped() => return,
             () = clock::sleep(PAUSE) => {}
@@ -54,6 +55,7 @@ pub async fn on_damage(node: Node) {
                 Err(_) => return,
             },
         };
+
         let late = select! {
             _ = node.stopped() => return,
             repaired = damaged.wait_for(Option::is_none) => match repaired {
@@ -75,7 +77,8 @@ pub async fn on_damage(node: Node) {
 /// Transfers the leadership while the disk is stalled, or while the voters cannot call this node. Runs until the node
 /// stops.
 pub async fn on_stall_or_firewall(node: Node) {
-    let (mut was_stalled, mut pause) = (false, node.config().heartbeat);
+    let mut was_stalled = false;
+    let mut pause = node.config().heartbeat;
     loop {
         select! {
             _ = node.stopped() => return,
@@ -85,7 +88,7 @@ pub async fn on_stall_or_firewall(node: Node) {
         let stalled = node.monitor().disk_works().err();
         let is_stalled = stalled.is_some();
         // A process that was stopped for a while sees a stalled disk only once.
-        node.group.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);
+        node.group.readiness.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);
         match (was_stalled, stalled) {
             (false, Some(stalled)) => tracing::error!("{stalled}"),
             (true, None) => tracing::info!("the disk finishes writes again"),
@@ -115,6 +118,7 @@ async fn transfer_from_stalled_disk(node: &Node) {
     if status.role != Role::Leader || !node.monitor().are_others_a_majority() {
         return;
     }
+
     for Member { node_id, .. } in caught_up(&status) {
         match node.membership().transfer_here(Some(node_id)).await {
             // This leader does not learn of its successor before its disk has saved the vote.
@@ -129,6 +133,7 @@ async fn transfer_from_damaged_log(node: &Node) {
     if status.role != Role::Leader {
         return;
     }
+
     let Some(Member { node_id, .. }) = caught_up(&status).into_iter().next() else {
         tracing::info!("this leader's log is damaged, and no other voter has the whole log");
         return;
@@ -147,6 +152,7 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
         *has_warned = false;
         return;
     }
+
     // The new leader must have space for at least one call of the largest size.
     let wanted = node.config().produce_bytes_max as u64;
     for Member { node_id, rpc_addr, .. } in caught_up(&node.monitor().status()) {

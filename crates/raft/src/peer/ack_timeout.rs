@@ -1,4 +1,4 @@
-//! Detects an answer that takes too long. A stream without open requests may be silent. An open request must be
+//! Detects a response that takes too long. A stream without open requests may be silent. An open request must be
 //! answered in time, and a large one gets more time for its bytes.
 
 use seedlog_runtime::clock::{self, Instant};
@@ -11,12 +11,12 @@ use tokio::sync::Notify;
 /// In bytes per second. A slower connection counts as stuck.
 const RATE_MIN: u64 = 512 << 10;
 
-/// The requests without an answer. They are answered in order.
+/// The requests without a response. They are answered in order.
 #[derive(Clone, Default)]
 pub struct InFlight {
     inner: Arc<Mutex<Inner>>,
     first_sent: Arc<Notify>,
-    /// Wakes [`InFlight::settled`] after each answer.
+    /// Wakes [`InFlight::settled`] after each response.
     one_answered: Arc<Notify>,
 }
 
@@ -25,7 +25,7 @@ struct Inner {
     /// The size of each request, and when it was sent.
     requests: VecDeque<(usize, Instant)>,
     bytes: usize,
-    /// The time of the last answer, or of the first request after all were answered.
+    /// The time of the last response, or of the first request after all were answered.
     waiting_since: Option<Instant>,
     last_sent: Option<Instant>,
 }
@@ -54,7 +54,7 @@ impl InFlight {
         sent
     }
 
-    /// Returns when every request has its answer, or `longest` after the last request. Only one task may wait at a
+    /// Returns when every request has its response, or `longest` after the last request. Only one task may wait at a
     /// time.
     pub async fn settled(&self, longest: Duration) {
         let Some(sent) = self.last_sent() else { return };
@@ -63,6 +63,7 @@ impl InFlight {
                 self.one_answered.notified().await;
             }
         };
+
         select! {
             () = all_answered => {}
             () = clock::sleep_until(sent + longest) => {}
@@ -81,7 +82,7 @@ impl InFlight {
         inner.waiting_since.map(|since| since + patience + on_the_way)
     }
 
-    /// Returns when no answer has come for `patience` plus the time that the bytes of the open requests may take.
+    /// Returns when no response has come for `patience` plus the time that the bytes of the open requests may take.
     pub async fn overdue(&self, patience: Duration) {
         loop {
             match self.deadline(patience) {

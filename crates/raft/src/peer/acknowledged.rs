@@ -40,7 +40,9 @@ mod tests {
 
     #[test]
     fn only_the_last_entry_acknowledged_to_the_newest_leader_counts() {
-        let (acknowledged, old, new) = (Acknowledged::default(), Vote::new_committed(3, 1), Vote::new_committed(4, 1));
+        let acknowledged = Acknowledged::default();
+        let old = Vote::new_committed(3, 1);
+        let new = Vote::new_committed(4, 1);
         assert_eq!(acknowledged.to(&old, 2), None);
         acknowledged.note(2, &old, at(3, 7));
         acknowledged.note(2, &old, at(3, 6));

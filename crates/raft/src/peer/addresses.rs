@@ -1,5 +1,5 @@
-//! The addresses of the nodes. The membership has the address at which a node was added. Gossip reports newer ones here,
-//! and the next call uses them. Each node also notes its own address here.
+//! The addresses of the nodes. The membership has the address at which a node was added. Gossip reports newer ones
+//! here, and the next call uses them. Each node also notes its own address here.
 
 use crate::types;
 use std::collections::BTreeMap;

@@ -22,14 +22,14 @@ impl AppendWindow {
     }
 
     /// Returns when the request fits into the window. A request larger than the window waits until it is empty.
-    /// `reserved` is the request's disk space, which is kept until the answer.
+    /// `reserved` is the request's disk space, which is kept until the response.
     pub async fn acquire(&self, bytes: usize, reserved: Reserved) {
         let permits = self.free.clone().acquire_many_owned(bytes.clamp(1, BYTES_MAX) as u32).await;
         let permits = permits.expect("it is never closed");
         self.accepted.lock().expect("no holder panics").push_back((permits, reserved));
     }
 
-    /// Releases the oldest request, which now has its answer.
+    /// Releases the oldest request, which now has its response.
     pub fn release(&self) {
         self.accepted.lock().expect("no holder panics").pop_front();
     }

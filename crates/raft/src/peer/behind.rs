@@ -13,7 +13,7 @@ pub struct Behind {
 }
 
 impl Behind {
-    /// Notes the index that a request of the leader calls committed.
+    /// Notes the index that a request from the leader calls committed.
     pub fn note(&mut self, committed: Option<u64>, applied: Option<u64>, now: Instant, longest: Duration) {
         if self.round.is_none_or(|(awaited, _)| applied >= awaited) {
             self.was_in_time = self.round.is_some_and(|(_, since)| now - since <= longest);
@@ -32,7 +32,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_follower_is_behind_from_its_start_or_a_late_round_until_a_round_ends_in_time() {
-        let (mut behind, start, longest) = (Behind::default(), seedlog_runtime::clock::now(), Duration::from_secs(5));
+        let mut behind = Behind::default();
+        let start = seedlog_runtime::clock::now();
+        let longest = Duration::from_secs(5);
         for (second, committed, applied, wanted) in [
             (0, 100, 0, true),
             (1, 110, 100, false),

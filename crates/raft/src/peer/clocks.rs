@@ -1,4 +1,4 @@
-//! The wall clocks of the other nodes, as their answers tell them.
+//! The wall clocks of the other nodes, as their responses tell them.
 
 use seedlog_runtime::clock::{self, Instant};
 use std::cmp::Reverse;
@@ -50,13 +50,15 @@ mod tests {
         }
         let voters = (1..=clocks.len() as u64).collect();
         let majority = peers.majority((1, clocks[0].unwrap()), &voters)? as i64 - NOW as i64;
-        // The clocks go on during the test.
+        // The clocks advance during the test.
         Some(if (0..10_000).contains(&majority) { 0 } else { majority })
     }
 
     #[tokio::test]
     async fn one_wrong_clock_of_three_changes_nothing() {
-        let (right, ahead, behind) = (Some(NOW), Some(NOW + MONTH), Some(NOW - MONTH));
+        let right = Some(NOW);
+        let ahead = Some(NOW + MONTH);
+        let behind = Some(NOW - MONTH);
         for clocks in [[right, right, right], [ahead, right, right], [right, ahead, right], [right, right, behind]] {
             assert_eq!(majority(&clocks), Some(0), "{clocks:?}");
         }

@@ -1,7 +1,7 @@
 //! [`Connection`]: a connection to another node, which a new one replaces after a failed call.
 //!
-//! A connection keeps the answer of the name service and the certificate with which it began. Both may have been wrong
-//! only for a moment: after a restart of pods, a name may still lead to the address that another node has now.
+//! A connection keeps the response of the name service and the certificate with which it began. Both may have been
+//! wrong only for a moment: after a restart of pods, a name may still lead to the address that another node has now.
 //!
 //! A gap: the simulation connects anew for each call, so only real processes test this.
 
@@ -40,21 +40,21 @@ impl Connection {
         self.client.clone()
     }
 
-    /// Whether a new call to `address` may use this connection. Open calls go on in any case.
+    /// Whether a new call to `address` may use this connection. Open calls continue in any case.
     pub fn is_fit_for(&self, address: &str) -> bool {
         self.address == address && (!self.has_failed.load(Ordering::Relaxed) || self.since.elapsed() < KEPT_MIN)
     }
 
-    /// Notes that a call has ended with an error. A late answer does not count, because the node may only be busy.
+    /// Notes that a call has ended with an error. A late response does not count, because the node may only be busy.
     pub fn note_failure(&self) {
         self.has_failed.store(true, Ordering::Relaxed);
     }
 
-    /// Waits for the answer to a call of [`Connection::client`].
+    /// Waits for the response to a call of [`Connection::client`].
     ///
     /// # Errors
     /// The status of the call, or `DEADLINE_EXCEEDED` after `longest`.
-    pub async fn answer<T>(
+    pub async fn response<T>(
         &self,
         longest: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,

@@ -16,13 +16,13 @@ pub struct Contact {
 struct Inner {
     /// When this node started. The silence of the other nodes counts from here.
     since: Instant,
-    /// By node: the time of its last answer to a call of this node.
-    answers: BTreeMap<u64, Instant>,
+    /// By node: the time of its last response to a call of this node.
+    responses: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
     leader: Option<FromLeader>,
     /// The leader that does not answer this node's pings, although its requests arrive.
     unreachable: Option<Vote>,
-    /// By follower: what its last answer said.
+    /// By follower: what its last response said.
     reports: BTreeMap<u64, Report>,
     hints: LeaderHints,
     behind: Behind,
@@ -39,7 +39,7 @@ pub struct Report {
 /// What this node tells its followers while it leads.
 #[derive(Debug, Clone, Default)]
 pub struct LeaderHints {
-    /// The voters that do not answer, if the others are no majority.
+    /// The voters that do not respond, if the others are not a majority.
     pub missing: Vec<u64>,
     /// The members that take no entries: see `AppendRequest.stuck` in raft.proto.
     pub stuck: BTreeSet<u64>,
@@ -54,7 +54,7 @@ pub struct LeaderHints {
 pub struct FromLeader {
     pub leader: Vote,
     pub at: Instant,
-    /// The voters that do not answer the leader, if the others are no majority.
+    /// The voters that do not answer the leader, if the others are not a majority.
     pub missing: Vec<u64>,
     /// As [`LeaderHints::stuck`].
     pub stuck: BTreeSet<u64>,
@@ -64,8 +64,15 @@ pub struct FromLeader {
 
 impl Contact {
     pub fn new() -> Contact {
-        let (answers, reports, hints, behind) = Default::default();
-        let inner = Inner { since: clock::now(), answers, leader: None, unreachable: None, reports, hints, behind };
+        let inner = Inner {
+            since: clock::now(),
+            responses: BTreeMap::new(),
+            leader: None,
+            unreachable: None,
+            reports: BTreeMap::new(),
+            hints: LeaderHints::default(),
+            behind: Behind::default(),
+        };
         Contact { inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -74,19 +81,19 @@ impl Contact {
     }
 
     /// Notes that the node has answered a call.
-    pub fn note_answer(&self, node_id: u64) {
-        self.lock().answers.insert(node_id, clock::now());
+    pub fn note_response(&self, node_id: u64) {
+        self.lock().responses.insert(node_id, clock::now());
     }
 
     /// Notes that a follower has answered, and what it says about itself.
-    pub fn note_report(&self, node_id: u64, answer: &AppendResponse) {
-        let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *answer;
+    pub fn note_report(&self, node_id: u64, response: &AppendResponse) {
+        let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *response;
         let mut inner = self.lock();
         inner.reports.insert(node_id, Report { no_space, cannot_call, disk_stalled });
-        inner.answers.insert(node_id, clock::now());
+        inner.responses.insert(node_id, clock::now());
     }
 
-    /// The followers whose last answer said that their disk is full.
+    /// The followers whose last response said that their disk is full.
     pub fn full(&self) -> BTreeMap<u64, NoSpace> {
         self.lock().reports.iter().filter_map(|(node_id, report)| Some((*node_id, report.no_space?))).collect()
     }
@@ -129,8 +136,8 @@ impl Contact {
         inner.leader.as_ref().is_some_and(|last| inner.unreachable == Some(last.leader))
     }
 
-    /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node, so
-    /// this time begins at the leader's last request.
+    /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node,
+    /// so this time begins at the leader's last request.
     pub fn is_silent(&self, node_id: u64, longest: Duration) -> bool {
         self.silence(node_id) > longest
     }
@@ -138,7 +145,7 @@ impl Contact {
     /// For how long the node has not answered, as [`Contact::is_silent`] counts it.
     pub fn silence(&self, node_id: u64) -> Duration {
         let inner = self.lock();
-        let last = inner.answers.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
+        let last = inner.responses.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
         last.unwrap_or(inner.since).elapsed()
     }
 
@@ -164,7 +171,7 @@ mod tests {
         let contact = Contact::new();
         assert!(!contact.is_silent(2, LONGEST));
         clock::sleep(LONGER).await;
-        contact.note_answer(3);
+        contact.note_response(3);
         assert!(contact.is_silent(2, LONGEST) && !contact.is_silent(3, LONGEST));
         contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
         assert!(!contact.is_silent(2, LONGEST));

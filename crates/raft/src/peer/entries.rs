@@ -1,4 +1,4 @@
-//! Answers a peer that has lost entries. The answer contains only entries that are certainly the lost ones, or that
+//! Answers a peer that has lost entries. The response contains only entries that are certainly the lost ones, or that
 //! were committed in their place.
 
 use super::budget;
@@ -114,6 +114,7 @@ impl EntryQuery {
             let v1::EntriesRequest { from, to, .. } = request;
             return Err(Status::invalid_argument(format!("the range of entries is empty: {from}..{to}")));
         }
+
         let id = |id: v1::LogId| EntryId { term: id.term, index: id.index };
         Ok(EntryQuery {
             entries: request.from..request.to,
@@ -153,9 +154,11 @@ impl EntryQuery {
     /// Two logs that share one entry have the same entries before it. A committed entry is the same on every node.
     fn check(&self, local: LocalView) -> Result<(), NoEntries> {
         let committed_locally = local.committed >= Some(self.last());
-        if self.committed && committed_locally || local.last.is_some() && local.last == self.last_id() {
+        let has_same_last = local.last.is_some() && local.last == self.last_id();
+        if (self.committed && committed_locally) || has_same_last {
             return Ok(());
         }
+
         let Some(link) = self.then.or(self.before) else {
             return if committed_locally { Ok(()) } else { Err(not_committed(local)) };
         };
@@ -195,10 +198,10 @@ pub async fn answer(source: &impl Source, query: &EntryQuery, sent_start: &SentS
     }
 }
 
-/// Takes the entries out of an answer, and checks that they are the requested ones.
+/// Takes the entries out of a response, and checks that they are the requested ones.
 ///
 /// # Errors
-/// Why the answer contains no usable entries.
+/// Why the response contains no usable entries.
 pub fn take_entries(response: v1::EntriesResponse, query: &EntryQuery) -> Result<Vec<Entry>, String> {
     if response.entries.is_empty() {
         return Err(response.refused);

@@ -13,7 +13,7 @@ use crate::storage::reserved::Reserved;
 use futures_util::stream::{self, Stream, StreamExt};
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
-use seedlog_api::raft_v1::forward_response::Result as Answer;
+use seedlog_api::raft_v1::forward_response::Result as Response;
 use seedlog_log::{CheckedBytes, Outcome};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::select;
@@ -26,8 +26,14 @@ use tonic::Status;
 /// The tag and the length of the field `trace`.
 const TRACE_FIELD_BYTES: usize = 4;
 
-/// The entry's term and its outcome.
-pub type Applied = Result<(u64, Outcome), ProduceError>;
+/// The result of a proposal.
+pub type Applied = Result<AppliedEntry, ProduceError>;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct AppliedEntry {
+    pub term: u64,
+    pub outcome: Outcome,
+}
 
 /// Forwards proposals to the leader.
 #[derive(Clone)]
@@ -46,20 +52,23 @@ struct Call {
     trace: Option<v1::Trace>,
     command: bool,
     payload: CheckedBytes,
-    answer: Waiting,
+    waiting: Waiting,
     /// Kept until the call is sent, even if its caller waits no longer.
     reserved: Reserved,
 }
 
 /// The caller of a forwarded call, and the call's place in this node's backlog.
-type Waiting = (oneshot::Sender<Applied>, Option<Place>);
+struct Waiting {
+    caller: oneshot::Sender<Applied>,
+    place: Option<Place>,
+}
 
 impl Forwarder {
     pub fn new(peers: Peers, patience: Duration) -> Forwarder {
         Forwarder { peers, patience, session: Arc::default() }
     }
 
-    /// Queues a proposal for the leader. If the sender of the answer is dropped, the proposal was never sent.
+    /// Queues a proposal for the leader. If the sender of the response is dropped, the proposal was never sent.
     pub fn submit(
         &self,
         leader: &LeaderHint,
@@ -68,33 +77,35 @@ impl Forwarder {
         reserved: Reserved,
         place: Option<Place>,
     ) -> oneshot::Receiver<Applied> {
-        let (answer, answered) = oneshot::channel();
+        let (caller, response) = oneshot::channel();
         let mut call = Call {
             trace,
             command: draft.is_command(),
             payload: draft.payload.clone(),
-            answer: (answer, place),
+            waiting: Waiting { caller, place },
             reserved,
         };
+
         let mut session = self.session.lock().expect("no holder panics");
         if let Some(open) = &*session
             && open.leader_id == leader.node_id
         {
             match open.calls.send(call) {
-                Ok(()) => return answered,
+                Ok(()) => return response,
                 Err(returned) => call = returned.0,
             }
         }
+
         let (calls, queue) = mpsc::unbounded_channel();
         // This cannot fail, because `queue` still exists.
         let _ = calls.send(call);
         *session = Some(LeaderStream { leader_id: leader.node_id, calls });
         drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), self.patience, queue)));
-        answered
+        response
     }
 }
 
-/// The calls that were sent and have no answer yet.
+/// The calls that were sent and have no response yet.
 #[derive(Clone, Default)]
 struct Unanswered {
     inner: Arc<Mutex<Inner>>,
@@ -108,31 +119,34 @@ struct Inner {
 }
 
 impl Unanswered {
-    /// Returns the id for the call's answer. `None` if the stream has ended.
-    fn add(&self, answer: Waiting) -> Option<u64> {
+    /// Returns the id for the call's response. `None` if the stream has ended.
+    fn add(&self, waiting: Waiting) -> Option<u64> {
         let mut inner = self.inner.lock().expect("no holder panics");
         if inner.ended {
             return None;
         }
+
         let id = inner.next_id;
         inner.next_id += 1;
-        inner.by_id.insert(id, answer);
+        inner.by_id.insert(id, waiting);
         Some(id)
     }
 
-    fn answer(&self, id: u64, applied: Applied) {
-        if let Some((answer, place)) = self.inner.lock().expect("no holder panics").by_id.remove(&id) {
-            place.filter(|_| applied.is_ok()).into_iter().for_each(Place::committed);
+    fn complete(&self, id: u64, applied: Applied) {
+        if let Some(Waiting { caller, place }) = self.inner.lock().expect("no holder panics").by_id.remove(&id) {
+            if let Some(place) = place.filter(|_| applied.is_ok()) {
+                place.committed();
+            }
             // The receiver may be gone.
-            let _ = answer.send(applied);
+            let _ = caller.send(applied);
         }
     }
 
     fn end(&self, reason: &str) {
         let mut inner = self.inner.lock().expect("no holder panics");
         inner.ended = true;
-        for (answer, _) in std::mem::take(&mut inner.by_id).into_values() {
-            let _ = answer.send(Err(ProduceError::Unknown { reason: reason.to_owned() }));
+        for Waiting { caller, .. } in std::mem::take(&mut inner.by_id).into_values() {
+            let _ = caller.send(Err(ProduceError::Unknown { reason: reason.to_owned() }));
         }
     }
 }
@@ -159,10 +173,11 @@ fn requests(
     in_flight: InFlight,
 ) -> impl Stream<Item = v1::ForwardRequest> + Send + 'static {
     stream::unfold((route, queue), move |(route, mut queue)| {
-        let (unanswered, in_flight) = (unanswered.clone(), in_flight.clone());
+        let unanswered = unanswered.clone();
+        let in_flight = in_flight.clone();
         async move {
-            let Call { trace, command, payload, answer, reserved: _reserved } = queue.recv().await?;
-            let id = unanswered.add(answer)?;
+            let Call { trace, command, payload, waiting, reserved: _reserved } = queue.recv().await?;
+            let id = unanswered.add(waiting)?;
             in_flight.sent(payload.len());
             // The largest payload leaves no space for it.
             let trace =
@@ -186,15 +201,17 @@ async fn exchange(
         Ok(peer) => peer,
         Err(status) => return status,
     };
-    let mut answers = match peer.client().forward(requests).await.inspect_err(|_| peer.note_failure()) {
-        Ok(answers) => answers.into_inner(),
+
+    let mut responses = match peer.client().forward(requests).await.inspect_err(|_| peer.note_failure()) {
+        Ok(responses) => responses.into_inner(),
         Err(status) => return status,
     };
+
     loop {
-        match answers.next().await.map(|answer| answer.and_then(as_encoded)) {
-            Some(Ok(answer)) => {
+        match responses.next().await.map(|response| response.and_then(as_encoded)) {
+            Some(Ok(response)) => {
                 in_flight.answered();
-                unanswered.answer(answer.id, from_answer(answer.result));
+                unanswered.complete(response.id, from_response(response.result));
             }
             Some(Err(status)) => return status,
             None => return Status::unavailable("the leader ended the stream"),
@@ -202,14 +219,14 @@ async fn exchange(
     }
 }
 
-fn from_answer(answer: Option<Answer>) -> Applied {
+fn from_response(response: Option<Response>) -> Applied {
     let unknown = |reason: &str| ProduceError::Unknown { reason: reason.to_owned() };
-    match answer {
-        Some(Answer::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
-            Ok(outcome) => Ok((applied.term, outcome)),
+    match response {
+        Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
+            Ok(outcome) => Ok(AppliedEntry { term: applied.term, outcome }),
             Err(_) => Err(unknown("the leader's answer does not decode")),
         },
-        Some(Answer::Failure(failure)) => Err(from_failure(failure)),
+        Some(Response::Failure(failure)) => Err(from_failure(failure)),
         None => Err(unknown("the leader's answer is empty")),
     }
 }
@@ -254,16 +271,18 @@ pub fn failure(error: &ProduceError) -> v1::Failure {
     }
 }
 
-/// The leader's answer to a forwarded call.
-pub(super) fn answer_of(id: u64, applied: Applied) -> v1::ForwardResponse {
+/// The leader's response to a forwarded call.
+pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
     let result = match applied {
-        Ok((term, outcome)) => {
+        Ok(AppliedEntry { term, outcome }) => {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            Answer::Applied(v1::Applied { term, outcome })
+            Response::Applied(v1::Applied { term, outcome })
         }
-        // For the follower, a refusal by the leader is the same as one by the fold.
-        Err(ProduceError::Refused(refusal)) => return answer_of(id, Ok((0, Outcome::Refused(refusal)))),
-        Err(error) => Answer::Failure(failure(&error)),
+        // For the follower, a refusal by the leader is the same as one by the state machine.
+        Err(ProduceError::Refused(refusal)) => {
+            return response_of(id, Ok(AppliedEntry { term: 0, outcome: Outcome::Refused(refusal) }));
+        }
+        Err(error) => Response::Failure(failure(&error)),
     };
     v1::ForwardResponse { id, result: Some(result) }
 }
@@ -277,9 +296,9 @@ mod tests {
     fn the_logs_decision_arrives_unchanged() {
         let refused = Outcome::Refused(Refusal::ExpectedOffset { expected: 3, next: u64::MAX });
         for outcome in [Outcome::Appended { first_offset: u64::MAX, count: 2 }, refused, Outcome::Nothing] {
-            let answer = answer_of(7, Ok((4, outcome.clone())));
-            assert_eq!(answer.id, 7);
-            assert_eq!(from_answer(answer.result), Ok((4, outcome)));
+            let response = response_of(7, Ok(AppliedEntry { term: 4, outcome: outcome.clone() }));
+            assert_eq!(response.id, 7);
+            assert_eq!(from_response(response.result), Ok(AppliedEntry { term: 4, outcome }));
         }
     }
 
@@ -295,23 +314,23 @@ mod tests {
             ProduceError::Unreadable { reason: "this version does not know the command 9".into() },
         ];
         for error in as_it_was {
-            assert_eq!(from_answer(answer_of(0, Err(error.clone())).result), Err(error));
+            assert_eq!(from_response(response_of(0, Err(error.clone())).result), Err(error));
         }
-        assert!(matches!(from_answer(None), Err(ProduceError::Unknown { .. })));
+        assert!(matches!(from_response(None), Err(ProduceError::Unknown { .. })));
         // Another node may accept the call.
-        let stopped = answer_of(0, Err(ProduceError::Stopped(StopReason::Shutdown)));
-        assert_eq!(from_answer(stopped.result), Err(ProduceError::NotLeader { leader: None }));
+        let stopped = response_of(0, Err(ProduceError::Stopped(StopReason::Shutdown)));
+        assert_eq!(from_response(stopped.result), Err(ProduceError::NotLeader { leader: None }));
     }
 
     #[tokio::test]
     async fn when_a_stream_ends_sent_calls_have_an_unknown_outcome_and_others_are_dropped() {
         let unanswered = Unanswered::default();
-        let (answer, answered) = oneshot::channel();
-        assert_eq!(unanswered.add((answer, None)), Some(0));
+        let (caller, response) = oneshot::channel();
+        assert_eq!(unanswered.add(Waiting { caller, place: None }), Some(0));
         unanswered.end("gone");
-        assert_eq!(answered.await.unwrap(), Err(ProduceError::Unknown { reason: "gone".into() }));
-        let (answer, answered) = oneshot::channel();
-        assert_eq!(unanswered.add((answer, None)), None);
-        assert!(answered.await.is_err());
+        assert_eq!(response.await.unwrap(), Err(ProduceError::Unknown { reason: "gone".into() }));
+        let (caller, response) = oneshot::channel();
+        assert_eq!(unanswered.add(Waiting { caller, place: None }), None);
+        assert!(response.await.is_err());
     }
 }

@@ -1,7 +1,8 @@
 //! Stops a follower whose leader lacks entries that the follower has applied.
 //!
-//! Raft rules this out, unless a disk has lost synced entries and its node has voted afterwards. openraft would take the
-//! follower's committed entries for the leader's, and the two nodes would serve different records at the same offsets.
+//! Raft rules this out, unless a disk has lost synced entries and its node has voted afterwards. openraft would take
+//! the follower's committed entries for the leader's, and the two nodes would serve different records at the same
+//! offsets.
 //!
 //! The check compares only ids. It misses two histories with the same terms, which copies of a majority's data
 //! directories can write (docs/membership.md).
@@ -22,6 +23,7 @@ pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> 
     if is_of_an_earlier_term(node, request) {
         return Ok(());
     }
+
     let reason = format!(
         "the cluster has lost committed entries: this node has applied entry {applied}, and the leader has entry {other}. \
          The disk of another node has lost synced data. Keep this data directory, because it may have the only copy of \
@@ -34,7 +36,8 @@ pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> 
 /// Whether this node knows a later term than the request's. Such a request says nothing about the cluster as it is now.
 pub(super) fn is_of_an_earlier_term(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let voted = node.log_store().vote().map(|vote| vote.leader_id.term);
-    Some(request.vote.leader_id.term) < voted.max(node.progress().now().last.map(|applied| applied.term))
+    let applied = node.progress().now().last.map(|applied| applied.term);
+    Some(request.vote.leader_id.term) < voted.max(applied)
 }
 
 /// Whether no log can have both entries. The terms in a log never decrease.

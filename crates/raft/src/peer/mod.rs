@@ -10,7 +10,7 @@
 //! - `acknowledged.rs`: what each follower has acknowledged to this leader.
 //! - `budget.rs`: limits the size of messages that carry entries.
 //! - `contact.rs`: when this node last heard from each other node. `clocks.rs`: their wall clocks.
-//! - `ack_timeout.rs`: notices when an answer takes too long.
+//! - `ack_timeout.rs`: notices when a response takes too long.
 
 mod ack_timeout;
 mod acknowledged;
@@ -36,7 +36,7 @@ pub mod stuck;
 mod unanswered;
 
 pub use entries::{EntryQuery, take_entries};
-pub use forward::{Applied, Forwarder};
+pub use forward::{Applied, AppliedEntry, Forwarder};
 pub use network::Network;
 pub use peers::{Peers, status_reason};
 pub use service::{PEER_SERVICE, add_entries_service, add_peer_service};

@@ -1,4 +1,4 @@
-//! openraft's calls to other nodes: votes, appends, snapshots and transfers of the leadership.
+//! openraft's calls to other nodes: votes, appends, snapshots and leadership transfers.
 
 use super::ack_timeout::InFlight;
 use super::append_requests::AppendRequests;
@@ -74,9 +74,11 @@ impl Link {
         Ok(self.connection.insert(connection).client())
     }
 
-    /// A call has ended with `status` before its first answer.
+    /// A call has ended with `status` before its first response.
     fn failed(&self, status: &Status) -> Failure {
-        self.connection.iter().for_each(Connection::note_failure);
+        if let Some(connection) = &self.connection {
+            connection.note_failure();
+        }
         self.unreachable(status)
     }
 
@@ -107,14 +109,14 @@ impl Link {
         match clock::timeout(longest, call).await {
             Err(_) => Err(self.late(action, longest)),
             Ok(Err(status)) => Err(self.failed(&status)),
-            Ok(Ok(answer)) => {
-                self.peers.contact().note_answer(self.target);
-                as_encoded(answer.into_inner()).map_err(|status| self.unreachable(&status))
+            Ok(Ok(response)) => {
+                self.peers.contact().note_response(self.target);
+                as_encoded(response.into_inner()).map_err(|status| self.unreachable(&status))
             }
         }
     }
 
-    /// Sends the pieces one after the other, and returns the answer to the last one. Each piece may take `longest`.
+    /// Sends the pieces one after the other, and returns the response to the last one. Each piece may take `longest`.
     async fn send_snapshot(
         &mut self,
         vote: &Vote,
@@ -122,11 +124,11 @@ impl Link {
         longest: Duration,
     ) -> Result<v1::InstallSnapshotResponse, Failure> {
         let mut client = self.client()?;
-        // openraft tries a node that is down again and again, and a large checkpoint takes long to encode.
+        // openraft keeps retrying a node that is down, and a large checkpoint takes long to encode.
         self.call(RPCTypes::InstallSnapshot, longest, client.ping(v1::PingRequest { route: self.route() })).await?;
 
         let pieces = budget::pieces(checkpoint).await;
-        let mut answer = v1::InstallSnapshotResponse::default();
+        let mut response = v1::InstallSnapshotResponse::default();
         let mut left = pieces.iter();
         let mut sent_bytes = 0;
         while let Some(piece) = left.next() {
@@ -139,20 +141,42 @@ impl Link {
                 acknowledged: self.peers.acknowledged.to(vote, self.target).map(wire::log_id),
             };
             let installing = if left.len() == 0 { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
-            answer =
+            response =
                 self.call(RPCTypes::InstallSnapshot, longest + installing, client.install_snapshot(request)).await?;
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn check_may_stand(&self) -> Result<(), Failure> {
-        match self.peers.may_stand.load(Ordering::Relaxed) {
-            true => Ok(()),
-            false => {
-                Err(Unreachable::from_string("this node has lost the end of its log, and does not stand for election")
-                    .into())
-            }
+        if self.peers.may_stand.load(Ordering::Relaxed) {
+            return Ok(());
         }
+        Err(Unreachable::from_string("this node has lost the end of its log, and does not stand for election").into())
+    }
+
+    /// Decodes a follower's response to an append, and notes what the follower reports about itself.
+    fn receive_appended(
+        &self,
+        response: Result<v1::AppendResponse, Status>,
+    ) -> Result<StreamAppendResult<TypeConfig>, Failure> {
+        if let Ok(response) = &response {
+            self.peers.contact().note_report(self.target, response);
+            self.peers.unanswered.note_response(self.target);
+        }
+
+        let response = match response.and_then(as_encoded) {
+            Ok(response) => response,
+            Err(status) => {
+                if status.code() == Code::DataLoss {
+                    // The damage may have happened in this node's memory. The next request reads the disk, which
+                    // checks the entries.
+                    self.log.recent().forget_durable();
+                }
+                return Err(self.unreachable(&status));
+            }
+        };
+        self.peers.clocks().note(self.target, response.clock_ms);
+        wire::from_appended(response).map_err(|malformed| self.malformed(malformed))
     }
 
     async fn ask_for_vote(
@@ -168,9 +192,9 @@ impl Link {
             wire::from_pre_voted(self.call(RPCTypes::Vote, longest, client.pre_vote(request)).await?)
         } else {
             let request = v1::VoteRequest { route: self.route(), ..wire::vote(&request) };
-            let answer = self.call(RPCTypes::Vote, longest, client.vote(request)).await?;
-            self.peers.clocks().note(self.target, answer.clock_ms);
-            wire::from_voted(answer)
+            let response = self.call(RPCTypes::Vote, longest, client.vote(request)).await?;
+            self.peers.clocks().note(self.target, response.clock_ms);
+            wire::from_voted(response)
         };
         self.check_may_stand()?;
         voted.map_err(|malformed| self.malformed(malformed))
@@ -186,9 +210,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, Failure> {
-        let answer = self.stream_append(stream::iter([request]), option).await?.next().await;
-        let answer = answer.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node gave no answer"))));
-        answer.map(AppendEntriesResponse::from)
+        let response = self.stream_append(stream::iter([request]), option).await?.next().await;
+        let response =
+            response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node gave no answer"))));
+        response.map(AppendEntriesResponse::from)
     }
 
     fn stream_append<'s, S>(
@@ -207,6 +232,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             // A leader also opens a stream for each read that it confirms.
             self.peers.unanswered.begin(self.target).map_err(|status| self.unreachable(&status))?;
             let mut client = self.client()?;
+
             let in_flight = InFlight::default();
             let route = self.route();
             let leader = first.vote;
@@ -216,7 +242,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 in_flight.settled(GATHER_MAX).await;
                 requests.next().await.map(|request| (wire::append(&request), (requests, in_flight)))
             });
-            let (counted, contact) = (in_flight.clone(), self.peers.contact().clone());
+
+            let counted = in_flight.clone();
+            let contact = self.peers.contact().clone();
             let requests = stream::iter([first]).chain(rest).map(move |request| {
                 let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
                 let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
@@ -228,46 +256,35 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let (session, requests) = cancellable(requests);
 
             let patience = self.peers.patience;
-            let answers = select! {
-                answers = client.append(requests) => answers,
+            let responses = select! {
+                responses = client.append(requests) => responses,
                 () = in_flight.overdue(patience) => return Err(self.late(RPCTypes::AppendEntries, patience)),
             };
-            let answers = answers.map_err(|status| self.failed(&status))?.into_inner();
+            let responses = responses.map_err(|status| self.failed(&status))?.into_inner();
+
             let link: &'s Link = self;
-            let open = Some((answers, in_flight, session));
-            let answers = stream::unfold(open, move |open| async move {
-                let (mut answers, in_flight, session) = open?;
-                let answer = select! {
-                    answer = answers.next() => answer?,
+            let open = Some((responses, in_flight, session));
+            let responses = stream::unfold(open, move |open| async move {
+                let (mut responses, in_flight, session) = open?;
+                let response = select! {
+                    response = responses.next() => response?,
                     () = in_flight.overdue(patience) => {
                         return Some((Err(link.late(RPCTypes::AppendEntries, patience)), None));
                     }
                 };
+
                 let sent = in_flight.answered();
-                if let Ok(answer) = &answer {
-                    link.peers.contact().note_report(link.target, answer);
-                    link.peers.unanswered.note_answer(link.target);
-                }
-                let answer = answer.and_then(as_encoded).map_err(|status| {
-                    if status.code() == Code::DataLoss {
-                        // The damage may have happened in this node's memory. The next request reads the disk, which
-                        // checks the entries.
-                        link.log.recent().forget_durable();
-                    }
-                    link.unreachable(&status)
-                });
-                let answer = answer.inspect(|answer| link.peers.clocks().note(link.target, answer.clock_ms));
-                let answer = answer.and_then(|answer| wire::from_appended(answer).map_err(|bad| link.malformed(bad)));
-                if let Ok(Ok(Some(last))) = &answer {
+                let response = link.receive_appended(response);
+                if let Ok(Ok(Some(last))) = &response {
                     let replicate =
                         (Action::Replicate { peer: link.target }, sent.unwrap_or_else(clock::now), clock::now());
                     link.log.journal.note(Some(entry_id(last)), [replicate]);
                     link.peers.acknowledged.note(link.target, &leader, *last);
                 }
-                let open = matches!(answer, Ok(Ok(_))).then_some((answers, in_flight, session));
-                Some((answer, open))
+                let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight, session));
+                Some((response, open))
             });
-            Ok(answers.boxed())
+            Ok(responses.boxed())
         })
     }
 
@@ -294,11 +311,11 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let answer = select! {
+        let response = select! {
             closed = cancel => return Err(closed.into()),
-            answer = self.send_snapshot(&vote, snapshot.snapshot, option.hard_ttl()) => answer?,
+            response = self.send_snapshot(&vote, snapshot.snapshot, option.hard_ttl()) => response?,
         };
-        let vote = wire::from_ballot(answer.ballot).map_err(|malformed| self.malformed(malformed))?;
+        let vote = wire::from_ballot(response.ballot).map_err(|malformed| self.malformed(malformed))?;
         Ok(SnapshotResponse::new(vote))
     }
 
@@ -315,13 +332,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
             last: request.last_log_id().copied().map(wire::log_id),
             to: *request.to_node_id(),
         };
+
         let call = client.transfer_leader(message);
-        let answer = self.call(RPCTypes::TransferLeader, option.hard_ttl(), call).await?;
-        if answer.refused.is_empty() {
+        let response = self.call(RPCTypes::TransferLeader, option.hard_ttl(), call).await?;
+        if response.refused.is_empty() {
             return Ok(Ok(()));
         }
         let target = format!("{:016x}", self.target);
-        tracing::info!(target, reason = answer.refused, "the node refused the leadership");
+        tracing::info!(target, reason = response.refused, "the node refused the leadership");
         Ok(Err(TransferLeaderError::VoteChanged { expected: leader, actual: leader }))
     }
 }

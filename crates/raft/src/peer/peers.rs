@@ -37,7 +37,7 @@ pub struct Peers {
     pub(super) me: Identity,
     pub(super) dialer: Dialer,
     pub(super) addresses: Addresses,
-    /// How long an answer may take.
+    /// How long a response may take.
     pub(super) patience: Duration,
     /// For single calls, by node.
     connections: Arc<Mutex<BTreeMap<u64, Arc<Connection>>>>,
@@ -70,8 +70,8 @@ impl Peers {
         }
     }
 
-    /// Allows or forbids elections. openraft does not stop an election that it has begun, so `network.rs` checks this value
-    /// before and after each request for a vote.
+    /// Allows or forbids elections. openraft does not stop an election that it has begun, so `network.rs` checks this
+    /// value before and after each request for a vote.
     pub fn set_may_stand(&self, may_stand: bool) {
         self.may_stand.store(may_stand, Ordering::Relaxed);
     }
@@ -102,20 +102,20 @@ impl Peers {
     /// Asks the leader for the last entry that must be applied before a read. The leader asks a majority first.
     ///
     /// # Errors
-    /// If the node does not lead, or does not answer in time.
+    /// If the node does not lead, or does not respond in time.
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
         let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
         self.unanswered.begin(leader.node_id)?;
-        let answer = as_encoded(peer.answer(self.patience, peer.client().read_index(request)).await?)?;
-        self.unanswered.note_answer(leader.node_id);
-        answer.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
+        let response = as_encoded(peer.response(self.patience, peer.client().read_index(request)).await?)?;
+        self.unanswered.note_response(leader.node_id);
+        response.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
     }
 
     /// Gives the request of a group's member to the leader.
     ///
     /// # Errors
-    /// If the node does not lead, or does not answer in time. A join and a sync have no time limit.
+    /// If the node does not lead, or does not respond in time. A join and a sync have no time limit.
     pub async fn coordinate(&self, leader: &LeaderHint, request: &groups::Request) -> Result<groups::Response, Status> {
         let bytes = Some(request.bytes()).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
         let _counted =
@@ -127,9 +127,9 @@ impl Peers {
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
         self.unanswered.begin(leader.node_id)?;
-        let answer = as_encoded(peer.answer(longest, peer.client().coordinate(request)).await?)?;
-        self.unanswered.note_answer(leader.node_id);
-        groups::Response::decode(&answer.response).ok_or_else(|| Status::internal("the answer does not decode"))
+        let response = as_encoded(peer.response(longest, peer.client().coordinate(request)).await?)?;
+        self.unanswered.note_response(leader.node_id);
+        groups::Response::decode(&response.response).ok_or_else(|| Status::internal("the answer does not decode"))
     }
 
     /// Each call holds a reference to its connection.
@@ -147,18 +147,18 @@ impl Peers {
     /// Asks another node how many bytes of records still fit on its disk.
     ///
     /// # Errors
-    /// If the node does not answer in time.
+    /// If the node does not respond in time.
     pub async fn free_record_bytes(&self, node_id: u64, known: &str) -> Result<u64, Status> {
         let peer = self.connection(node_id, known)?;
         let request = v1::RoomRequest { route: self.route(node_id) };
-        Ok(as_encoded(peer.answer(self.patience, peer.client().room(request)).await?)?.bytes)
+        Ok(as_encoded(peer.response(self.patience, peer.client().room(request)).await?)?.bytes)
     }
 
     /// # Errors
-    /// If the node does not answer in time, on the connection that carries the writes and reads of clients.
+    /// If the node does not respond in time, on the connection that carries the writes and reads of clients.
     pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
         let peer = self.connection(node_id, known)?;
-        match peer.answer(self.patience, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await {
+        match peer.response(self.patience, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await {
             // A node of an older version has answered, too.
             Err(status) if status.code() != Code::Unimplemented => Err(status),
             _ => Ok(()),
@@ -168,55 +168,56 @@ impl Peers {
     /// Asks another node for entries that this node has lost.
     ///
     /// # Errors
-    /// If the node does not answer in time.
+    /// If the node does not respond in time.
     pub async fn entries(&self, node_id: u64, known: &str, query: &EntryQuery) -> Result<v1::EntriesResponse, Status> {
         let peer = self.connection(node_id, known)?;
         let request = query.request(self.route(node_id));
-        as_encoded(peer.answer(self.patience, peer.client().entries(request)).await?)
+        as_encoded(peer.response(self.patience, peer.client().entries(request)).await?)
     }
 
     /// Tells a leader that this node has lost acknowledged entries, or has them again. Returns the term in which the
     /// other node leads.
     ///
     /// # Errors
-    /// If the node does not answer in time.
+    /// If the node does not respond in time.
     pub async fn lost(&self, node_id: u64, known: &str, lost: bool) -> Result<u64, Status> {
         let peer = self.connection(node_id, known)?;
         let request = v1::LostRequest { route: self.route(node_id), lost };
-        Ok(as_encoded(peer.answer(self.patience, peer.client().lost(request)).await?)?.term)
+        Ok(as_encoded(peer.response(self.patience, peer.client().lost(request)).await?)?.term)
     }
 
     /// Asks a voter for the end of its log, as a candidate does before an election. The question changes nothing there.
     ///
     /// # Errors
-    /// If the voter does not answer in time, or cannot vote: it has lost the end of its log, or its disk is stalled.
+    /// If the voter does not respond in time, or cannot vote: it has lost the end of its log, or its disk is stalled.
     pub async fn pre_vote(&self, node_id: u64, known: &str, term: u64) -> Result<v1::PreVoteResponse, Status> {
         let peer = self.connection(node_id, known)?;
         let candidate = Some(v1::Ballot { term, node_id: self.me.node_id, committed: false });
         let request = v1::PreVoteRequest { route: self.route(node_id), candidate, last: None };
-        let answer = peer.answer(self.patience, peer.client().pre_vote(request)).await?;
-        self.contact.note_answer(node_id);
-        as_encoded(answer)
+        let response = peer.response(self.patience, peer.client().pre_vote(request)).await?;
+        self.contact.note_response(node_id);
+        as_encoded(response)
     }
 
     /// Asks the leader for a change of the membership.
     ///
     /// # Errors
     /// The leader's refusal, [`ChangeError::NotLeader`] if the leader is not reachable, or [`ChangeError::Unknown`] if
-    /// the leader got the change and does not answer in time.
+    /// the leader got the change and does not respond in time.
     pub async fn change(&self, leader: &LeaderHint, change: v1::change_request::Change) -> Result<(), ChangeError> {
         // The leader may take this long for a change.
         const CHANGE_MAX: Duration = Duration::from_secs(15);
-        // A change without an answer has an unknown outcome. So a dead leader does not get the change, and the caller
+        // A change without a response has an unknown outcome. So a dead leader does not get the change, and the caller
         // can ask the next leader.
         if self.ping(leader.node_id, &leader.rpc_addr).await.is_err() {
             return Err(ChangeError::NotLeader { leader: None });
         }
+
         let unknown = |status: Status| ChangeError::Unknown { reason: status.to_string() };
         let peer = self.connection(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
-        let answer = peer.answer(CHANGE_MAX, peer.client().change(request)).await.map_err(unknown)?;
-        answer.failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
+        let response = peer.response(CHANGE_MAX, peer.client().change(request)).await.map_err(unknown)?;
+        response.failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
     }
 }
 

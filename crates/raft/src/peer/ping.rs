@@ -9,12 +9,13 @@ use crate::node::Node;
 use seedlog_runtime::clock;
 use std::convert::Infallible;
 
-/// The leader counts as unreachable after so many failed pings in a row. A busy leader may miss one or two.
+/// The leader counts as unreachable after this many failed pings in a row. A busy leader may miss one or two.
 const FAILURES_MAX: u32 = 3;
 
 /// Calls the leader every few seconds, and notes in the node's contact whether it is unreachable.
 pub async fn run(node: &Node) -> Infallible {
-    let (contact, patience) = (node.peers().contact(), node.config().patience());
+    let contact = node.peers().contact();
+    let patience = node.config().patience();
     let heard = || contact.leader(patience).map(|last| last.leader);
     let mut failures = 0;
     loop {
@@ -23,6 +24,7 @@ pub async fn run(node: &Node) -> Infallible {
             Some((node_id, address)) => node.peers().ping(node_id, &address).await.is_err(),
             None => false,
         };
+
         if !has_failed {
             contact.set_unreachable(None);
         }

@@ -1,6 +1,6 @@
 //! The leader's side of `forward.rs`: proposes the calls of a follower in order, and answers each when it is applied.
 
-use super::forward::answer_of;
+use super::forward::response_of;
 use crate::admission::Draft;
 use crate::error::ProduceError;
 use crate::journal::from_wire;
@@ -13,72 +13,67 @@ use seedlog_api::raft_v1 as v1;
 use seedlog_log::{self as log, CheckedBytes};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
-use seedlog_trace::{Call, Kind};
+use seedlog_trace::{Call, Kind, Tracer};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// The id of a request, its traced call, and the proposal.
-type Proposed = (u64, Option<Arc<Call>>, Result<Pending, ProduceError>);
+/// A forwarded call that this node has proposed or refused.
+struct Proposed {
+    id: u64,
+    call: Option<Arc<Call>>,
+    pending: Result<Pending, ProduceError>,
+}
 
-/// Returns the answers to the calls of the follower `from`.
+/// Returns the responses to the calls of the follower `from`.
 pub fn serve(
     node: Node,
     from: u64,
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
 ) -> mpsc::Receiver<Result<v1::ForwardResponse, Status>> {
-    /// How many answers wait for the transport.
-    const ANSWERS_AHEAD: usize = 64;
-    let (sender, answers) = mpsc::channel(ANSWERS_AHEAD);
+    /// How many responses wait for the transport.
+    const RESPONSES_AHEAD: usize = 64;
+    let (sender, responses) = mpsc::channel(RESPONSES_AHEAD);
     drop(seedlog_runtime::spawn(pump(node, from, requests, sender)));
-    answers
+    responses
 }
 
 async fn pump(
     node: Node,
     from: u64,
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
-    answers: mpsc::Sender<Result<v1::ForwardResponse, Status>>,
+    responses: mpsc::Sender<Result<v1::ForwardResponse, Status>>,
 ) {
     let mut requests = Box::pin(requests.fuse());
     let mut under_way: FuturesUnordered<BoxFuture<'static, v1::ForwardResponse>> = FuturesUnordered::new();
-    // The proposal that waits for memory. Answers must go on meanwhile, because they release memory.
+    // The proposal that waits for memory. Responses must continue meanwhile, because they release memory.
     let mut proposing: Option<BoxFuture<'static, Proposed>> = None;
     let mut taking = true;
     let mut streams_end = Box::pin(node.clone().peer_streams_ended());
     while taking || proposing.is_some() || !under_way.is_empty() {
         select! {
-            () = answers.closed() => return,
+            () = responses.closed() => return,
             () = &mut streams_end, if taking => taking = false,
-            answer = under_way.next(), if !under_way.is_empty() => {
-                if let Some(answer) = answer
-                    && answers.send(as_encoded(answer)).await.is_err()
+            response = under_way.next(), if !under_way.is_empty() => {
+                if let Some(response) = response
+                    && responses.send(as_encoded(response)).await.is_err()
                 {
                     return;
                 }
             }
-            (id, call, proposed) = async { proposing.as_mut().expect("checked").await }, if proposing.is_some() => {
+            proposed = async { proposing.as_mut().expect("checked").await }, if proposing.is_some() => {
                 proposing = None;
                 let tracer = node.monitor().tracer().clone();
-                under_way.push(async move {
-                    let applied = match proposed {
-                        Ok(pending) => pending.applied().await,
-                        Err(refused) => Err(refused),
-                    };
-                    if let Some(kept) = call.and_then(|call| tracer.end(&call, clock::now())) {
-                        let error = applied.as_ref().err().map(ToString::to_string);
-                        tracer.export(vec![kept.span("Forward", Kind::Server, vec![], error)]);
-                    }
-                    answer_of(id, applied)
-                }.boxed());
+                under_way.push(respond(tracer, proposed).boxed());
             }
             request = requests.next(), if taking && proposing.is_none() => match request {
                 Some(Ok(v1::ForwardRequest { id, command, payload, payload_crc, trace, .. })) => {
-                    let (node, payload) = (node.clone(), CheckedBytes::received(payload, payload_crc));
+                    let node = node.clone();
+                    let payload = CheckedBytes::received(payload, payload_crc);
                     let call = begin(&node, trace);
                     proposing = Some(async move {
-                        let proposed = propose(&node, from, call.as_ref(), command, payload).await;
-                        (id, call, proposed)
+                        let pending = propose(&node, from, call.as_ref(), command, payload).await;
+                        Proposed { id, call, pending }
                     }.boxed());
                 }
                 // The follower has closed the stream. Its open proposals stay in the log.
@@ -86,6 +81,21 @@ async fn pump(
             },
         }
     }
+}
+
+/// Waits for the outcome of a call, and ends the leader's part of its trace.
+async fn respond(tracer: Tracer, proposed: Proposed) -> v1::ForwardResponse {
+    let Proposed { id, call, pending } = proposed;
+    let applied = match pending {
+        Ok(pending) => pending.applied().await,
+        Err(refused) => Err(refused),
+    };
+
+    if let Some(kept) = call.and_then(|call| tracer.end(&call, clock::now())) {
+        let error = applied.as_ref().err().map(ToString::to_string);
+        tracer.export(vec![kept.span("Forward", Kind::Server, vec![], error)]);
+    }
+    response_of(id, applied)
 }
 
 /// Begins the leader's part of a call's trace. `None` if this node does not trace.
@@ -105,7 +115,7 @@ async fn propose(
 ) -> Result<Pending, ProduceError> {
     let Some(payload) = payload else {
         tracing::warn!(from = node.name_of(from), "a call from this node arrived damaged and has no effect");
-        // The follower knows this answer from a node that does not lead: it waits for a heartbeat and sends the call
+        // The follower knows this response from a node that does not lead: it waits for a heartbeat and sends the call
         // again.
         return Err(ProduceError::NotLeader { leader: None });
     };

@@ -102,13 +102,13 @@ fn failed(node: &Node, error: &RaftError<TypeConfig>) -> Status {
     }
 }
 
-type Answers<M> = BoxStream<'static, Result<M, Status>>;
+type Responses<M> = BoxStream<'static, Result<M, Status>>;
 
 fn received<M: Message + Default>(request: Request<M>) -> Result<M, Status> {
     as_encoded(request.into_inner())
 }
 
-fn answer<M: Message + Default>(message: M) -> Result<Response<M>, Status> {
+fn respond<M: Message + Default>(message: M) -> Result<Response<M>, Status> {
     Ok(Response::new(as_encoded(message)?))
 }
 
@@ -121,14 +121,14 @@ async fn first_message<M: Message + Default + Send + 'static>(
     Ok((first, requests))
 }
 
-fn with_first<M: Clone + Send + 'static>(first: M, rest: BoxStream<'static, Result<M, Status>>) -> Answers<M> {
+fn with_first<M: Clone + Send + 'static>(first: M, rest: BoxStream<'static, Result<M, Status>>) -> Responses<M> {
     futures_util::stream::iter([Ok(first)]).chain(rest).boxed()
 }
 
 #[tonic::async_trait]
 impl Raft for Service {
-    type AppendStream = Answers<v1::AppendResponse>;
-    type ForwardStream = Answers<v1::ForwardResponse>;
+    type AppendStream = Responses<v1::AppendResponse>;
+    type ForwardStream = Responses<v1::ForwardResponse>;
 
     async fn append(
         &self,
@@ -138,9 +138,9 @@ impl Raft for Service {
         let node = self.node(first.route.as_ref())?;
         let leader = wire::from_ballot(first.leader)?;
         node.may_append(&leader, first.acknowledged)?;
-        let answers =
+        let responses =
             append::serve(node.clone(), with_first(first, rest)).take_until(node.clone().peer_streams_ended());
-        Ok(Response::new(answers.map(|answer| answer.and_then(as_encoded)).boxed()))
+        Ok(Response::new(responses.map(|response| response.and_then(as_encoded)).boxed()))
     }
 
     async fn vote(&self, request: Request<v1::VoteRequest>) -> Result<Response<v1::VoteResponse>, Status> {
@@ -149,7 +149,7 @@ impl Raft for Service {
         node.tail_lost().may_vote()?;
         let voted = node.raft().vote(wire::from_vote(request)?).await;
         let voted = wire::voted(&voted.map_err(|error| failed(node, &error))?);
-        answer(v1::VoteResponse { clock_ms: clock::wall_ms(), ..voted })
+        respond(v1::VoteResponse { clock_ms: clock::wall_ms(), ..voted })
     }
 
     async fn pre_vote(&self, request: Request<v1::PreVoteRequest>) -> Result<Response<v1::PreVoteResponse>, Status> {
@@ -160,7 +160,7 @@ impl Raft for Service {
         let caller = request.route.as_ref().map(|route| route.from).unwrap_or_default();
         let voted = node.raft().pre_vote(wire::from_pre_vote(request)?).await;
         let voted = wire::pre_voted(&voted.map_err(|error| failed(node, &error))?);
-        answer(v1::PreVoteResponse {
+        respond(v1::PreVoteResponse {
             without_caller: node.monitor().membership_without(caller).map(wire::log_id),
             ..voted
         })
@@ -177,7 +177,7 @@ impl Raft for Service {
         let piece = wire::intact(request.checkpoint, request.checkpoint_crc)?;
         let added = self.snapshot.lock().expect("no holder panics").add(&piece);
         let Some(checkpoint) = added.map_err(|bad| Status::aborted(bad.to_string()))? else {
-            return answer(v1::InstallSnapshotResponse::default());
+            return respond(v1::InstallSnapshotResponse::default());
         };
 
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
@@ -188,7 +188,7 @@ impl Raft for Service {
             snapshot.map_err(|bad| Status::invalid_argument(format!("the snapshot does not decode: {bad}")))?;
         let installed = node.raft().install_full_snapshot(leader, snapshot).await;
         let installed = installed.map_err(|fatal| stopped(node, &fatal))?;
-        answer(v1::InstallSnapshotResponse { ballot: Some(wire::ballot(&installed.vote)) })
+        respond(v1::InstallSnapshotResponse { ballot: Some(wire::ballot(&installed.vote)) })
     }
 
     async fn transfer_leader(
@@ -202,11 +202,12 @@ impl Raft for Service {
             node.tail_lost().may_vote()?;
             can_save_vote(node)?;
         }
+
         let request = TransferLeaderRequest::new(leader, request.to, request.last.map(wire::from_log_id));
         let taken = node.raft().handle_transfer_leader(request).await;
         let taken = taken.map_err(|fatal| stopped(node, &fatal))?;
         let refused = taken.err().map_or_else(String::new, |refused| refused.to_string());
-        answer(v1::TransferLeaderResponse { refused })
+        respond(v1::TransferLeaderResponse { refused })
     }
 
     async fn read_index(
@@ -216,7 +217,7 @@ impl Raft for Service {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let read = node.read_log_id_here().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        answer(v1::ReadIndexResponse { read: Some(wire::log_id(read)) })
+        respond(v1::ReadIndexResponse { read: Some(wire::log_id(read)) })
     }
 
     async fn coordinate(
@@ -233,18 +234,18 @@ impl Raft for Service {
             response = node.coordinate_here(request) => response.map_err(|error| error.to_string()),
             () = node.clone().peer_streams_ended() => Err("this node stops".to_owned()),
         };
-        answer(v1::CoordinateResponse { response: response.map_err(Status::unavailable)?.encode().into() })
+        respond(v1::CoordinateResponse { response: response.map_err(Status::unavailable)?.encode().into() })
     }
 
     async fn room(&self, request: Request<v1::RoomRequest>) -> Result<Response<v1::RoomResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        answer(v1::RoomResponse { bytes: node.free_record_bytes().await })
+        respond(v1::RoomResponse { bytes: node.free_record_bytes().await })
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
         self.check(received(request)?.route.as_ref())?;
-        answer(v1::PingResponse {})
+        respond(v1::PingResponse {})
     }
 
     async fn forward(
@@ -254,8 +255,8 @@ impl Raft for Service {
         let (first, rest) = first_message(request).await?;
         let node = self.node(first.route.as_ref())?;
         let from = first.route.as_ref().map_or(0, |route| route.from);
-        let answers = serve_forward::serve(node.clone(), from, with_first(first, rest));
-        Ok(Response::new(ReceiverStream::new(answers).boxed()))
+        let responses = serve_forward::serve(node.clone(), from, with_first(first, rest));
+        Ok(Response::new(ReceiverStream::new(responses).boxed()))
     }
 
     async fn change(&self, request: Request<v1::ChangeRequest>) -> Result<Response<v1::ChangeResponse>, Status> {
@@ -263,14 +264,14 @@ impl Raft for Service {
         let node = self.node(request.route.as_ref())?;
         let change = request.change.ok_or_else(|| Status::invalid_argument("the request has no change"))?;
         let changed = node.membership().change_here(change).await;
-        answer(v1::ChangeResponse { failure: changed.err().map(|error| error.to_failure()) })
+        respond(v1::ChangeResponse { failure: changed.err().map(|error| error.to_failure()) })
     }
 
     async fn lost(&self, request: Request<v1::LostRequest>) -> Result<Response<v1::LostResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let from = request.route.map(|route| route.from).unwrap_or_default();
-        answer(v1::LostResponse { term: node.note_follower_loss(from, request.lost).await })
+        respond(v1::LostResponse { term: node.note_follower_loss(from, request.lost).await })
     }
 
     async fn entries(&self, request: Request<v1::EntriesRequest>) -> Result<Response<v1::EntriesResponse>, Status> {
@@ -282,6 +283,6 @@ impl Raft for Service {
             Backend::EntrySource(source) => entries::answer(source, &query, &self.sent_start).await,
         };
         self.counters.lock().served_entries += served.entries.len() as u64;
-        answer(served)
+        respond(served)
     }
 }

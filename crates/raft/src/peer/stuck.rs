@@ -1,5 +1,6 @@
 //! [`Stuck`]: the leader notices followers that answer its heartbeats but take no entries. For example, a network
-//! with a wrong MTU drops only large packets. It also notices followers that answer too late, as behind a congested link.
+//! with a wrong MTU drops only large packets. It also notices followers that answer too late, as behind a congested
+//! link.
 
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +13,7 @@ const HEARTBEATS_MAX: u32 = 100;
 pub struct Stuck {
     /// For each follower that lags: the last index that it has, and for how many heartbeats it has had no later one.
     lagging: BTreeMap<u64, (Option<u64>, u32)>,
-    /// Since when late answers keep the leader from accepting entries.
+    /// Since when late responses keep the leader from accepting entries.
     late_since: Option<Instant>,
 }
 
@@ -27,7 +28,7 @@ impl Stuck {
         self.lagging.iter().filter(|(_, (_, count))| *count >= HEARTBEATS_MAX).map(|(node_id, _)| *node_id).collect()
     }
 
-    /// Call this once for each heartbeat, with the voters whose late answers keep the leader from accepting entries.
+    /// Call this once for each heartbeat, with the voters whose late responses keep the leader from accepting entries.
     /// Returns them if there have been some for `longest`.
     pub fn late(&mut self, voters: BTreeSet<u64>, longest: Duration) -> BTreeSet<u64> {
         self.late_since = (!voters.is_empty()).then(|| self.late_since.unwrap_or_else(clock::now));

@@ -1,4 +1,4 @@
-//! Limits the calls that clients cause at a node that does not answer.
+//! Limits the calls that clients cause at a node that does not respond.
 //!
 //! A cancelled call stays in the queue of its connection while the other node reads nothing. It no longer counts for
 //! its client, so clients could fill the memory with such calls.
@@ -10,10 +10,10 @@ use std::time::Duration;
 use tonic::Status;
 
 const CALLS_MAX: usize = 2048;
-/// Beyond the limit, the node makes one call in each such interval. An answer resets the count.
+/// Beyond the limit, the node makes one call in each such interval. A response resets the count.
 const PROBE_EVERY: Duration = Duration::from_millis(50);
 
-/// By node: how many calls have begun since its last answer, and when the last one began.
+/// By node: how many calls have begun since its last response, and when the last one began.
 #[derive(Clone, Default)]
 pub struct Unanswered(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
 
@@ -30,11 +30,12 @@ impl Unanswered {
         if *calls >= CALLS_MAX && now < *last + PROBE_EVERY {
             return Err(Status::unavailable(format!("the node has not answered the last {calls} calls")));
         }
-        (*calls, *last) = (*calls + 1, now);
+        *calls += 1;
+        *last = now;
         Ok(())
     }
 
-    pub fn note_answer(&self, node_id: u64) {
+    pub fn note_response(&self, node_id: u64) {
         self.0.lock().expect("no holder panics").remove(&node_id);
     }
 }
@@ -45,11 +46,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_silent_node_gets_only_probes_until_it_answers() {
-        let (unanswered, start) = (Unanswered::default(), clock::now());
+        let unanswered = Unanswered::default();
+        let start = clock::now();
         let passed = |node_id, now| (0..2 * CALLS_MAX).filter(|_| unanswered.begin_at(node_id, now).is_ok()).count();
         let later = start + PROBE_EVERY;
         assert_eq!([passed(1, start), passed(1, later), passed(2, later)], [CALLS_MAX, 1, CALLS_MAX]);
-        unanswered.note_answer(1);
+        unanswered.note_response(1);
         assert_eq!([passed(1, later), passed(2, later)], [CALLS_MAX, 0]);
     }
 }

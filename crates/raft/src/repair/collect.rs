@@ -1,4 +1,4 @@
-//! Part of the start-up repair: asks peers for the missing entries and checks their answers.
+//! Part of the start-up repair: asks peers for the missing entries and checks their responses.
 
 use super::context::{Repairing, StartContext};
 use super::fetch::Round;
@@ -54,19 +54,24 @@ impl Collect<'_> {
         repair.plan.copies.retain(|index, _| is_missing(index));
         let mut bytes = 0;
         for gap in &self.report.missing {
-            let (mut from, mut before) = (gap.from, gap.before);
+            let mut from = gap.from;
+            let mut before = gap.before;
             while from < gap.to {
                 if let Some(start) = repair.plan.start.as_ref().filter(|start| start.next_index() > from) {
-                    (from, before) = (start.next_index(), start.last);
+                    from = start.next_index();
+                    before = start.last;
                     continue;
                 }
+
                 if let Some(copy) = repair.plan.copies.get(&from) {
-                    (from, before) = (from + 1, Some(copy.id));
+                    from += 1;
+                    before = Some(copy.id);
                     continue;
                 }
                 if bytes >= repair.round_bytes {
                     return;
                 }
+
                 let committed = self.report.committed >= Some(gap.to - 1);
                 let query =
                     EntryQuery { entries: from..gap.to, before, then: gap.then, committed, checkpoint_position: 0 };
@@ -92,7 +97,7 @@ impl Collect<'_> {
         }
     }
 
-    /// Asks one peer after another, again and again, until an answer helps.
+    /// Asks one peer after another, repeatedly, until a response helps.
     async fn ask_peers(&self, query: &EntryQuery, repair: &mut Repair) -> Answer {
         let Range { start, end } = query.entries;
         let lacks = format!("this node is repairing its log, which lacks entries {start}..{end}");
@@ -114,7 +119,7 @@ impl Collect<'_> {
     }
 
     /// # Errors
-    /// Why the answer does not help.
+    /// Why the response does not help.
     async fn check_answer(
         &self,
         round: &Round<'_>,
@@ -145,7 +150,9 @@ impl Collect<'_> {
         if last.index + 1 >= self.report.end || self.report.committed >= Some(last.index) {
             return Ok(Answer::Trimmed(start));
         }
-        let (source, index) = (self.source.clone(), last.index);
+
+        let source = self.source.clone();
+        let index = last.index;
         let here = blocking(move || source.entries(index, index + 1, 0)).await.map_err(|error| error.to_string())?;
         match here.first() {
             Some(entry) if entry.id == last => Ok(Answer::Trimmed(start)),
@@ -159,7 +166,8 @@ impl Collect<'_> {
         if repairing.borrow().as_ref().is_none_or(|repairing| repairing.about != about) {
             tracing::info!("{about}");
         }
-        let (me, source) = (self.me, self.source.clone());
+        let me = self.me;
+        let source = self.source.clone();
         repairing.send(Some(Repairing { about, me, source, counters: counters.clone() }));
     }
 }

@@ -29,7 +29,7 @@ impl<'a> Round<'a> {
         Round { peers, addresses, query, turn, left: addresses.len(), refusals: String::new() }
     }
 
-    /// The answer of the next peer that answers; `None` if every peer was asked.
+    /// The response of the next peer that responds; `None` if every peer was asked.
     pub async fn answer(&mut self) -> Option<v1::EntriesResponse> {
         while self.left > 0 {
             let (node_id, address) = self.peer();
@@ -41,7 +41,7 @@ impl<'a> Round<'a> {
         None
     }
 
-    /// Fetches the rest of the checkpoint whose first piece is in `response`, the last answer.
+    /// Fetches the rest of the checkpoint whose first piece is in `response`, the last response.
     ///
     /// # Errors
     /// If the peer stops answering, or its log begins at another checkpoint meanwhile.
@@ -62,7 +62,7 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// The last answer did not help: notes the reason, and goes on to the next peer.
+    /// The last response did not help: notes the reason, and moves to the next peer.
     pub fn refuse(&mut self, why: &str) {
         let (node_id, _) = self.peer();
         self.refusals.push_str(&format!("; node {node_id:016x} answers: {why}"));

@@ -28,7 +28,8 @@ use tokio::sync::{mpsc, oneshot};
 /// trim, the node stops, because its next start can do without the entries.
 const TRIMMED_MAX: Duration = Duration::from_secs(5);
 
-/// The pause between the repairs of a segment that the disk cannot read after its repair. Each one may fetch all entries.
+/// The pause between the repairs of a segment that the disk cannot read after its repair. Each one may fetch all
+/// entries.
 const UNREADABLE_PAUSE: Duration = Duration::from_secs(10);
 
 /// What the live repair needs.
@@ -53,8 +54,8 @@ pub struct RepairWorker {
     noted_from: Option<u64>,
     /// A damaged segment needs the repair of the next start.
     needs_restart: bool,
-    /// Copies from peers for one segment, so that their memory does not grow with the number of jobs. They are committed,
-    /// so they stay valid.
+    /// Copies from peers for one segment, so that their memory does not grow with the number of jobs. They are
+    /// committed, so they stay valid.
     copies: BTreeMap<u64, Entry>,
 }
 
@@ -77,8 +78,8 @@ struct Job {
 }
 
 impl Job {
-    /// Damage may hit a repaired segment once by chance. If it does so twice, or if the files do not open
-    /// again and again, the disk fails.
+    /// Damage may hit a repaired segment once by chance. If it does so twice, or if the files keep failing to
+    /// open, the disk is faulty.
     fn is_unreadable(&self) -> bool {
         self.in_vain >= 2 || self.unopened >= 10
     }
@@ -121,6 +122,7 @@ impl RepairWorker {
                 let Some(request) = self.requests.recv().await else { return };
                 add_job(&mut jobs, request);
             }
+
             while let Ok(request) = self.requests.try_recv() {
                 add_job(&mut jobs, request);
             }
@@ -137,17 +139,20 @@ impl RepairWorker {
                         continue;
                     }
                 };
+
                 for waiter in job.waiters {
                     // The receiver may be gone.
                     let _ = waiter.send(answer.clone());
                 }
             }
+
             let damaged = !jobs.is_empty();
             self.status.is_unreadable.store(jobs.iter().any(Job::is_unreadable), Ordering::Relaxed);
             if !damaged {
                 self.copies.clear();
                 self.clear_damage_note().await;
             }
+
             self.status.damaged.send_if_modified(|since| {
                 let changes = since.is_some() != damaged;
                 *since = damaged.then(|| since.unwrap_or_else(clock::now));
@@ -163,7 +168,8 @@ impl RepairWorker {
     }
 
     async fn attempt(&mut self, job: &mut Job, state: &SharedState) -> Attempt {
-        let (repairer, index) = (self.parts.repairer.clone(), job.index);
+        let repairer = self.parts.repairer.clone();
+        let index = job.index;
         let examined = blocking(move || repairer.examine(index)).await;
         // A single node stays ready, because its clients have no other node for their writes.
         job.unopened =
@@ -197,11 +203,13 @@ impl RepairWorker {
 
     /// A repair counts only if the disk can read the new segment.
     async fn read_back(&self, job: &mut Job) -> Attempt {
-        let (repairer, index) = (self.parts.repairer.clone(), job.index);
+        let repairer = self.parts.repairer.clone();
+        let index = job.index;
         if !blocking(move || matches!(repairer.examine(index), Ok(Examined::Damaged(_)))).await {
             return Attempt::Repaired;
         }
-        (job.in_vain, job.repaired_at) = (job.in_vain + 1, Some(clock::now()));
+        job.in_vain += 1;
+        job.repaired_at = Some(clock::now());
         Attempt::Retry(format!("the disk cannot read the segment of entry {index} after its repair"))
     }
 
@@ -235,12 +243,15 @@ impl RepairWorker {
         let is_missing = |index: &u64| missing.iter().any(|gap| (gap.from..gap.to).contains(index));
         self.copies.retain(|index, _| is_missing(index));
         for gap in &missing {
-            let (mut from, mut before) = (gap.from, gap.before);
+            let mut from = gap.from;
+            let mut before = gap.before;
             while from < gap.to {
                 if let Some(copy) = self.copies.get(&from) {
-                    (from, before) = (from + 1, Some(copy.id));
+                    from += 1;
+                    before = Some(copy.id);
                     continue;
                 }
+
                 let query = EntryQuery {
                     entries: from..gap.to,
                     before,
@@ -248,6 +259,7 @@ impl RepairWorker {
                     committed: true,
                     checkpoint_position: 0,
                 };
+
                 let about = format!("{damaged} and lacks entries {from}..{}", gap.to);
                 if !addresses.is_empty() {
                     self.note_damage(segment.first_index()).await;
@@ -338,7 +350,7 @@ impl RepairWorker {
     /// Asks each peer once.
     ///
     /// # Errors
-    /// The answers of all peers.
+    /// The responses of all peers.
     async fn fetch(
         &self,
         query: &EntryQuery,

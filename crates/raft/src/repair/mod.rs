@@ -7,7 +7,7 @@
 //!
 //! While the node runs:
 //!
-//! - `scrub.rs`: reads the whole log again and again to find damage.
+//! - `scrub.rs`: reads the whole log repeatedly to find damage.
 //! - `queue.rs`: receives the damaged entries that reads and the scrub find. `live.rs` repairs them.
 //!
 //! After the end of the log was lost:

@@ -1,4 +1,4 @@
-//! The scrub reads the whole log again and again, slowly. So it finds damage while peers still have the entries, and
+//! The scrub reads the whole log slowly, in a loop. So it finds damage while peers still have the entries, and
 //! not when a client needs them.
 //!
 //! The scrub drops each segment from the page cache before it reads it, so it sees what the next start would see.
@@ -29,10 +29,12 @@ pub async fn run(node: Node) {
     if rate == 0 {
         return;
     }
+
     loop {
         if pass(&node, rate).await.is_err() {
             return;
         }
+
         select! {
             _ = node.stopped() => return,
             () = clock::sleep(node.config().scrub_pause) => {}
@@ -85,7 +87,9 @@ impl Node {
     /// If the node stops.
     pub async fn scrub(&self, mut on_progress: impl FnMut(Scrubbing)) -> Result<(Scrubbing, Vec<String>), StopReason> {
         let mut scrub = Scrub::new(self.group.repairer.clone());
-        let (mut progress, mut found, mut failures) = (Scrubbing::default(), Vec::new(), Vec::new());
+        let mut progress = Scrubbing::default();
+        let mut found = Vec::new();
+        let mut failures = Vec::new();
         loop {
             match step(self, &mut scrub).await? {
                 Scrubbed::End => break,
@@ -99,6 +103,7 @@ impl Node {
             }
             on_progress(progress);
         }
+
         for index in found {
             select! {
                 reason = self.stopped() => return Err(reason),

@@ -54,7 +54,7 @@ impl LogOpener {
         let mut repair = Repair { round_bytes: ROUND_BYTES, ..Repair::default() };
         loop {
             let error = match self.try_open().await {
-                Ok((opened, vote, is_tail_lost)) => {
+                Ok(Ready { opened, vote, is_tail_lost, .. }) => {
                     self.context.counters.lock().is_repairing = false;
                     let repaired = repair.before.map(|_| repair.fetched);
                     if let Some(entries) = repaired {
@@ -74,9 +74,11 @@ impl LogOpener {
         }
     }
 
-    async fn try_open(&self) -> Result<(Opened, Option<Vote>, bool), StartError> {
-        let (disk, dir, vote, tail_lost) =
-            (self.disk.clone(), self.dir.clone(), self.vote.clone(), self.tail_lost.clone());
+    async fn try_open(&self) -> Result<Ready, StartError> {
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let vote = self.vote.clone();
+        let tail_lost = self.tail_lost.clone();
         let mut config = self.config.clone();
         blocking(move || {
             let voted = vote.read()?;
@@ -85,7 +87,7 @@ impl LogOpener {
             config.create &= voted.is_none() && !is_tail_lost;
             let opened = seedlog_log::open(disk, &dir, config)?;
             vote.check(voted.as_ref(), opened.recovered.last.map_or(0, |last| last.term))?;
-            Ok((opened, voted, is_tail_lost))
+            Ok(Ready { opened, vote: voted, is_tail_lost, repaired: None })
         })
         .await
     }
@@ -98,11 +100,13 @@ impl LogOpener {
                 Ok(source) if source.report().damaged && is_end_certain(&source.report()) => Some(source),
                 _ => None,
             };
+
             let Some(source) = found else {
                 // The damage may have been a single failed read. So the log is opened once more.
                 repair.found_nothing += 1;
                 return Ok(repair.found_nothing == 1);
             };
+
             let report = source.report();
             let stuck = repair.before.as_ref() == Some(&report);
             if stuck && (report.missing.is_empty() || repair.fetched == repair.fetched_before) {
@@ -112,6 +116,7 @@ impl LogOpener {
             if !self.knows_peers(&report).await {
                 return Ok(false);
             }
+
             if stuck {
                 // The last round fetched too little to complete a store.
                 repair.round_bytes = repair.round_bytes.saturating_mul(2);
@@ -127,8 +132,15 @@ impl LogOpener {
                     "the end of the log is lost, and with it the index of the last entry"
                 );
             }
-            let (peers, context, me, pause) = (&self.peers, &self.context, self.config.owner, self.pause);
-            let collect = Collect { peers, context, me, pause, report: &report, source: Arc::new(source) };
+
+            let collect = Collect {
+                peers: &self.peers,
+                context: &self.context,
+                me: self.config.owner,
+                pause: self.pause,
+                report: &report,
+                source: Arc::new(source),
+            };
             collect.missing(repair).await;
             let is_replaced = repair.plan.start.as_ref().is_some_and(|start| start.next_index() >= report.end);
             self.apply(repair).await?;
@@ -142,19 +154,25 @@ impl LogOpener {
     }
 
     async fn survey(&self) -> Result<EntrySource, OpenError> {
-        let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let config = self.config.clone();
         blocking(move || EntrySource::new(disk, &dir, &config)).await
     }
 
     async fn apply(&self, repair: &mut Repair) -> Result<(), StartError> {
-        let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
-        let (mut plan, vote) = (std::mem::take(&mut repair.plan), self.vote.clone());
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let config = self.config.clone();
+        let mut plan = std::mem::take(&mut repair.plan);
+        let vote = self.vote.clone();
         let (plan, applied) = blocking(move || {
             let copies = plan.copies.values().map(|copy| copy.id.term);
             let start = plan.start.iter().filter_map(|start| start.last).map(|last| last.term);
             let raised = vote.raise(copies.chain(start).max().unwrap_or_default());
             let applied = raised.and_then(|()| seedlog_log::repair(&*disk, &dir, &config, &plan));
-            (plan.end, plan.end_lost) = (None, false);
+            plan.end = None;
+            plan.end_lost = false;
             (plan, applied)
         })
         .await;

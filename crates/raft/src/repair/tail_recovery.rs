@@ -41,6 +41,7 @@ impl Node {
         if has_newer_vote || last >= Some(acknowledged) || !self.tail_lost().set() {
             return;
         }
+
         self.set_may_stand(false);
         let lost = (acknowledged.index + 1).saturating_sub(last.map_or(0, |last| last.index + 1)).max(1);
         self.tail_lost().silently_lost_entries.fetch_add(lost, Ordering::Relaxed);
@@ -63,6 +64,7 @@ impl Node {
         if lost {
             tracing::warn!(node = format!("{node_id:016x}"), "a follower has lost entries that it acknowledged");
         }
+
         // Allows one shorter log of this follower. For all other followers, a shorter log must stay an error, because
         // it reveals a faulty disk.
         match self.raft().trigger().allow_next_revert(&node_id, lost).await {
@@ -91,6 +93,7 @@ pub async fn run(node: Node) {
             }
         }
     };
+
     select! {
         _ = node.stopped() => {}
         () = recovering => {}
@@ -140,11 +143,13 @@ async fn recover(node: &Node) {
         }
         clock::sleep(node.config().heartbeat).await;
     }
+
     let file = node.tail_lost().file.clone();
     if let Err(error) = blocking(move || file.clear()).await {
         // The next start runs the recovery again.
         tracing::warn!(%error, "cannot remove the 'tail lost' marker");
     }
+
     node.tail_lost().is_tail_lost.send(false);
     node.set_may_stand(true);
     tracing::info!("this node has received all lost entries again, and votes");

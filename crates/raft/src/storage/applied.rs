@@ -68,7 +68,9 @@ impl Progress {
         let has_deleted = before.deleted_end != applied.deleted_end;
         self.sender.send(applied);
         let mut waiting = self.waiting.lock().expect("no holder panics");
-        grown.into_iter().for_each(|partition| drop(waiting.remove(&partition)));
+        for partition in grown {
+            waiting.remove(&partition);
+        }
         if has_deleted {
             waiting.clear();
         }

@@ -34,8 +34,7 @@ pub struct DiskSpace {
     reserve_bytes: u64,
     checkpoint_bytes: AtomicU64,
     measured: Mutex<Option<Measurement>>,
-    /// The leader's last entries that did not fit beside the reserve: their bytes, and whether this node refused them.
-    excess: Mutex<Option<(u64, bool)>>,
+    excess: Mutex<Option<Excess>>,
     measuring: Arc<Semaphore>,
     /// When the running probe began.
     probing: Mutex<Option<Instant>>,
@@ -69,6 +68,19 @@ pub struct Full {
     pub reserve_bytes: u64,
 }
 
+/// The leader's last entries did not fit beside the reserve.
+#[derive(Clone, Copy)]
+struct Excess {
+    wanted_bytes: u64,
+    has_refused: bool,
+}
+
+pub struct Shortage {
+    pub full: Full,
+    /// Whether this node has refused the entries. Otherwise it has stored them in the reserve.
+    pub has_refused: bool,
+}
+
 impl DiskSpace {
     pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, reserve_bytes: u64) -> DiskSpace {
         DiskSpace {
@@ -98,8 +110,8 @@ impl DiskSpace {
         self.reserve_bytes.max(2 * self.for_checkpoints_bytes())
     }
 
-    /// Measures the free space, without that for checkpoints. Blocking. If the file system does not report it, the space
-    /// counts as unlimited, and a write may fail.
+    /// Measures the free space, without that for checkpoints. Blocking. If the file system does not report it, the
+    /// space counts as unlimited, and a write may fail.
     pub fn measure(&self) -> u64 {
         let free_bytes =
             self.disk.free_bytes(&self.dir).map_or(u64::MAX, |free| free.saturating_sub(self.for_checkpoints_bytes()));
@@ -107,13 +119,17 @@ impl DiskSpace {
         free_bytes
     }
 
-    /// Measures the free space and [probes](Disk::probe) the disk again and again. Only this notices a disk that hangs
+    /// Measures the free space and [probes](Disk::probe) the disk repeatedly. Only this notices a disk that hangs
     /// or fails while no entry reaches the writer. Returns the error of a failed probe.
     pub async fn probe(self: Arc<DiskSpace>) -> std::io::Error {
         loop {
             *self.probing.lock().expect("no holder panics") = Some(clock::now());
             let space = self.clone();
-            if let (_, Err(error)) = seedlog_runtime::blocking(move || (space.measure(), space.disk.probe())).await {
+            let probe = move || {
+                space.measure();
+                space.disk.probe()
+            };
+            if let Err(error) = seedlog_runtime::blocking(probe).await {
                 return error;
             }
             *self.probing.lock().expect("no holder panics") = None;
@@ -142,16 +158,17 @@ impl DiskSpace {
         if reserved.is_err() && use_reserve {
             reserved = self.reserve(Purpose::Freeing, bytes).await;
         }
-        *self.excess.lock().expect("no holder panics") = wanted_bytes.map(|bytes| (bytes, reserved.is_err()));
+        let excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
+        *self.excess.lock().expect("no holder panics") = excess;
         reserved
     }
 
-    /// `Some` while the leader's last entries would still not fit, with whether this node has refused them.
-    pub fn shortage(&self) -> Option<(Full, bool)> {
-        let (wanted_bytes, refused) = (*self.excess.lock().expect("no holder panics"))?;
+    /// `Some` while the leader's last entries would still not fit.
+    pub fn shortage(&self) -> Option<Shortage> {
+        let Excess { wanted_bytes, has_refused } = (*self.excess.lock().expect("no holder panics"))?;
         let free_bytes = (*self.measured.lock().expect("no holder panics"))?.free_bytes;
         let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes() };
-        (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some((full, refused))
+        (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some(Shortage { full, has_refused })
     }
 
     /// Reserves space for a leader's entries without records. They may use the reserve except its last part.
@@ -160,12 +177,13 @@ impl DiskSpace {
     /// [`Full`] if only the last part of the reserve is free.
     pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
         let reserved = self.reserve(Purpose::Following, bytes).await;
+
         // The leader must learn that its commands use up this node's reserve, although it sends no records.
         let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes());
         let mut excess = self.excess.lock().expect("no holder panics");
         // The refused records would have come before these entries, so the leader does not have them any more.
-        let wanted_bytes = excess.map(|(wanted_bytes, _)| wanted_bytes).or(uses_reserve.then_some(bytes));
-        *excess = wanted_bytes.map(|wanted_bytes| (wanted_bytes, reserved.is_err()));
+        let wanted_bytes = excess.map(|excess| excess.wanted_bytes).or(uses_reserve.then_some(bytes));
+        *excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
         reserved
     }
 
@@ -183,6 +201,7 @@ impl DiskSpace {
         let all = self.reserved_bytes.clone();
         let reserved = all.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = Reservation { bytes, all };
+
         let needed = kept_bytes.saturating_add(reserved);
         let measured = *self.measured.lock().expect("no holder panics");
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
@@ -190,6 +209,7 @@ impl DiskSpace {
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
             return Ok(reservation);
         }
+
         let space = self.clone();
         let free_bytes = seedlog_runtime::in_turn(self.measuring.clone(), move || space.measure()).await;
         if free_bytes > needed {
@@ -244,7 +264,9 @@ mod tests {
         let (_release, released) = std::sync::mpsc::channel::<()>();
         runtime.spawn_blocking(move || released.recv());
         let space = space(100_000, 8_000);
-        (0..100).for_each(|_| assert!(space.reserve(Purpose::Records, 50_000).now_or_never().is_none()));
+        for _ in 0..100 {
+            assert!(space.reserve(Purpose::Records, 50_000).now_or_never().is_none());
+        }
         // Each measurement has a reference.
         assert_eq!(Arc::strong_count(&space), 1 + MEASURING_MAX);
     }
@@ -254,7 +276,7 @@ mod tests {
         for (free_bytes, reported) in [(9_000, None), (7_000, Some(false)), (500, Some(true))] {
             let space = space(free_bytes, 8_000);
             drop(space.reserve_small(100).await);
-            assert_eq!(space.shortage().map(|(_, refused)| refused), reported, "{free_bytes}");
+            assert_eq!(space.shortage().map(|it| it.has_refused), reported, "{free_bytes}");
         }
     }
 

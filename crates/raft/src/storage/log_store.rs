@@ -1,10 +1,10 @@
-//! openraft's log store. It reads new entries from memory ([`RecentEntries`]) and older ones from the disk, and gives all writes
-//! to the writer.
+//! openraft's log store. It reads new entries from memory ([`RecentEntries`]) and older ones from the disk, and gives
+//! all writes to the writer.
 
 use crate::journal::Action;
 use crate::peer::budget::{self, entries_bytes_max};
 use crate::repair::queue::RepairQueue;
-use crate::storage::recent_entries::{Gap, RecentEntries, View};
+use crate::storage::recent_entries::{RecentEntries, View};
 use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
 use crate::storage::writer::{Queue, Request};
@@ -86,7 +86,8 @@ impl LogStore {
         let last = applied_index.min(durable);
         let mut repairs = 0;
         loop {
-            let (reader, topics) = (self.reader.clone(), topics.clone());
+            let reader = self.reader.clone();
+            let topics = topics.clone();
             match self.shared.read(move || reader.checkpoint_for_trim(&topics, last)).await {
                 Ok(chosen) => return Ok(chosen),
                 Err(error) => self.wait_for_repair(&error, &mut repairs).await?,
@@ -131,6 +132,7 @@ impl LogStore {
                 budget::fit(&mut memory, bytes_max);
                 return Ok(memory);
             }
+
             let reader = self.reader.clone();
             let wanted = disk.clone();
             let read = self.shared.read(move || reader.entries(wanted.start, wanted.end, bytes_max)).await;
@@ -138,6 +140,7 @@ impl LogStore {
                 // After a truncation, these entries may not belong to the log any more.
                 continue;
             }
+
             let mut entries = match read {
                 Ok(entries) => entries,
                 // A purge or a snapshot has overtaken this read, perhaps beyond the end of its range.
@@ -197,13 +200,15 @@ impl LogStore {
             Bound::Excluded(before) => before + 1,
             Bound::Unbounded => 0,
         };
+
         let end = match range.end_bound() {
             Bound::Included(last) => last.saturating_add(1),
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
         let end = end.min(recent.next_index());
-        start.max(recent.purged().map_or(0, |purged| purged.index + 1)).min(end)..end
+        let start = start.max(recent.first_index()).min(end);
+        start..end
     }
 }
 
@@ -242,6 +247,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let before = std::mem::replace(&mut *self.shared.committed.lock().expect("no holder panics"), committed);
         assert!(before <= committed, "the committed entry went back from {before:?} to {committed:?}");
+
         let now = clock::now();
         self.shared.journal.note(committed.as_ref().map(types::entry_id), [(Action::Commit, now, now)]);
         match committed {
@@ -261,11 +267,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let (entries, reserved): (Vec<Entry>, Vec<Reserved>) =
             entries.into_iter().map(|entry| (types::to_log(&entry), reserved(entry))).unzip();
+
         let mut durable_end = self.shared.durable_end.subscribe();
-        let fits = |gap: &Gap, end: &u64| gap.found.index <= *end;
         loop {
             let gap = {
-                // The lock covers both steps, so that the writer's queue has the same order as the recent.
+                // The lock covers both steps, so that the writer's queue has the same order as `recent`.
                 let mut recent = self.shared.recent();
                 match recent.append(&entries) {
                     Ok(()) => {
@@ -277,10 +283,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     Err(gap) => gap,
                 }
             };
+
             // openraft installs a snapshot in one task and appends the entries after it in another.
-            let ahead = gap.last.map_or(0, |last| last.index + 1) < gap.found.index;
-            let installed = clock::timeout(INSTALL_MAX, durable_end.wait_for(|end| fits(&gap, end)));
-            if !ahead || installed.await.is_err() {
+            let next_index = gap.last.map_or(0, |last| last.index + 1);
+            let is_ahead = gap.found.index > next_index;
+            let installed = clock::timeout(INSTALL_MAX, durable_end.wait_for(|end| gap.found.index <= *end));
+            if !is_ahead || installed.await.is_err() {
                 return Err(io::Error::other(gap));
             }
         }
@@ -334,7 +342,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let mut entries = self.read(start..end, bytes_max).await?;
         if entries.first().is_some_and(|first| first.index() != start) {
             // The first entries were purged. openraft would take later entries for the requested ones, and stops at an
-            // error. After an empty answer, it sends a request without entries, with which `AppendRequests` ends the
+            // error. After an empty response, it sends a request without entries, with which `AppendRequests` ends the
             // stream.
             entries.clear();
         }
@@ -351,8 +359,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
             if range.is_empty() {
                 return None;
             }
+
             let read = store.read(range.clone(), entries_bytes_max()).await;
-            let next = read.as_ref().ok().and_then(|entries| entries.last()).map_or(range.end, |e| e.index() + 1);
+            let next = match read.as_deref() {
+                Ok([.., last]) => last.index() + 1,
+                Ok([]) | Err(_) => range.end,
+            };
             Some((read, (store, next..range.end)))
         });
         Box::pin(parts.flat_map(flatten))

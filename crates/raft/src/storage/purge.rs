@@ -25,7 +25,10 @@ pub async fn run(
         applied.kept_records == 0
             && store.reader().active_bytes() >= config.worth_freeing_bytes(store.reader().checkpoint_bytes())
     };
-    let (mut done, mut checked_index, mut boundary) = (0, 0, Some(0));
+
+    let mut freed_end = 0;
+    let mut checked_index = 0;
+    let mut boundary = Some(0);
     loop {
         // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
         // batches.
@@ -34,14 +37,16 @@ pub async fn run(
                 last.index > checked_index
                     && (is_worth_closing(applied) || store.reader().last_boundary(last.index) > boundary)
             };
-            applied.freeing_end() > done || applied.last.is_some_and(can_purge)
+            applied.freeing_end() > freed_end || applied.last.is_some_and(can_purge)
         };
         progress.wait_for(has_work).await;
+
         let (applied, topics) = {
             let applied = state.lock().expect("no holder panics");
             (Applied::from(&*applied), applied.state.topics.clone())
         };
         let index = applied.last.map_or(0, |last| last.index);
+
         // An applied entry can reach this disk later. The checkpoint for the purge must come from durable entries, and
         // relocated records must be on this disk before their old segment goes.
         let mut metrics = raft.metrics();
@@ -58,17 +63,22 @@ pub async fn run(
             tracing::warn!(%error, "cannot remove the trimmed segments; the next trim tries again");
             None
         });
+
         if let Some(checkpoint) = chosen
             && let Some(upto) = checkpoint.last
         {
             assert!(upto.index <= index, "a purge up to {upto}, after the applied and durable index {index}");
+            let durable_end = store.shared().durable_end();
+            assert!(upto.index < durable_end, "a purge up to {upto}, but the durable entries end before {durable_end}");
+
             snapshot.advance(checkpoint);
             if free(&raft, &store, upto).await.is_none() {
                 return;
             }
         }
-        (done, checked_index) = (applied.freeing_end(), index);
-        freed.send(done);
+        freed_end = applied.freeing_end();
+        checked_index = index;
+        freed.send(freed_end);
     }
 }
 

@@ -78,7 +78,7 @@ impl RecentEntries {
         self.purged
     }
 
-    fn first_index(&self) -> u64 {
+    pub fn first_index(&self) -> u64 {
         self.purged.map_or(0, |purged| purged.index + 1)
     }
 
@@ -120,9 +120,11 @@ impl RecentEntries {
             }
             last = Some(entry.id);
         }
+
         self.last = last;
         self.memory_bytes += entries.iter().map(weight).sum::<usize>();
         self.entries.extend(entries.iter().map(|entry| RecentEntry { epoch: self.epoch, entry: entry.clone() }));
+        self.assert_order();
         Ok(())
     }
 
@@ -132,6 +134,7 @@ impl RecentEntries {
         if from >= self.next_index() {
             return None;
         }
+
         self.epoch += 1;
         let keep = from.saturating_sub(self.memory_start()) as usize;
         self.memory_cuts += u64::from(keep < self.entries.len());
@@ -140,11 +143,16 @@ impl RecentEntries {
         }
         self.durable = self.durable.min(keep);
         self.last = last.max(self.purged);
+
+        assert_eq!(self.next_index(), from, "a truncation after {last:?} left the log ending at {:?}", self.last);
+        self.assert_order();
         Some(from)
     }
 
     /// Notes that the entries up to `upto` are purged.
     pub fn purge(&mut self, upto: EntryId) {
+        assert!(upto.index < self.next_index(), "a purge up to {upto}, but the log ends at {:?}", self.last);
+
         self.purged = self.purged.max(Some(upto));
         while self.entries.front().is_some_and(|first| first.entry.id.index <= upto.index) && self.durable > 0 {
             self.forget_front();
@@ -163,10 +171,13 @@ impl RecentEntries {
         } else {
             self.purge(last);
         }
+        self.assert_order();
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.
     pub fn synced(&mut self, upto: u64, epoch: u64) {
+        assert!(epoch <= self.epoch, "a sync of epoch {epoch}, but the log is in epoch {}", self.epoch);
+
         while self.entries.get(self.durable).is_some_and(|next| next.entry.id.index <= upto && next.epoch <= epoch) {
             self.durable += 1;
         }
@@ -183,6 +194,17 @@ impl RecentEntries {
         }
     }
 
+    /// The log neither starts nor is durable after its end. It can start after its durable end, because a snapshot may
+    /// cover entries that still wait for their sync.
+    fn assert_order(&self) {
+        let first = self.first_index();
+        let next = self.next_index();
+        assert!(first <= next, "the log starts at index {first}, but its next index is {next}");
+
+        let held = self.entries.len();
+        assert!(self.durable <= held, "{} of the {held} entries in memory are durable", self.durable);
+    }
+
     fn forget_front(&mut self) {
         let forgotten = self.entries.pop_front().expect("what is durable is held");
         self.memory_bytes -= weight(&forgotten.entry);
@@ -194,6 +216,7 @@ impl RecentEntries {
         let from = range.start.max(self.first_index()).min(self.next_index());
         let to = range.end.min(self.next_index()).max(from);
         let disk = from..to.min(self.memory_start()).max(from);
+
         let mut entries = Vec::new();
         if to > self.memory_start() {
             let at = from.saturating_sub(self.memory_start()) as usize;

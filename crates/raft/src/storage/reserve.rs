@@ -1,5 +1,5 @@
-//! How much of the disk's reserve each kind of entry must leave free. The leader and its followers use this one table, so
-//! a follower has space for each command that the leader takes after a look at the follower's disk.
+//! How much of the disk's reserve each kind of entry must leave free. The leader and its followers use this one table,
+//! so a follower has space for each command that the leader takes after a look at the follower's disk.
 
 /// For the space that commands must leave free, a larger reserve counts as this size.
 const COUNTED_MAX: u64 = 64 << 20;

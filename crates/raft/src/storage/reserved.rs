@@ -1,8 +1,8 @@
 //! The memory and the disk space that a node reserves for an entry.
 //!
 //! The reservation travels with the entry through openraft to the writer. It ends when the entry is on this node's disk
-//! or dropped, and its caller has the answer. So a disk that finishes no write holds back new calls, although the other
-//! voters still commit the entries. A small part of the memory stays with the entry's responder until the commit.
+//! or dropped, and its caller has the response. So a disk that finishes no write holds back new calls, although the
+//! other voters still commit the entries. A small part of the memory stays with the entry's responder until the commit.
 
 use super::disk_space::Reservation;
 use std::fmt;

@@ -12,7 +12,7 @@ use seedlog_runtime::{blocking, watch};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-/// The fold at the last applied entry. [`Applied`](super::applied::Applied) has the part that is read often.
+/// The state at the last applied entry. [`Applied`](super::applied::Applied) has the part that is read often.
 pub type SharedState = Arc<Mutex<Checkpoint>>;
 
 /// What the log store and the writer share.

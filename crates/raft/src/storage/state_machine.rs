@@ -1,6 +1,6 @@
-//! openraft's state machine: applies committed entries to the fold.
+//! openraft's state machine: applies committed entries to the state.
 //!
-//! A snapshot contains no records. It is the fold at a segment boundary, which the segment's `.state` file already
+//! A snapshot contains no records. It is the state at a segment boundary, which the segment's `.state` file already
 //! contains. So building a snapshot writes nothing. A trim chooses the boundary.
 
 use crate::journal::Action;
@@ -19,8 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 /// After this many entries, callers and readers learn about the progress.
 const PUBLISH_EVERY: usize = 256;
-/// The outcome of a change of a topic has all its partitions. It does not wait for later entries if it has more than so
-/// many, because hundreds of such changes are committed at once when a lost majority returns.
+/// The outcome of a topic change lists all partitions of the topic. With more than this many, it is sent without
+/// waiting for later entries, because hundreds of such changes are committed at once when a lost majority returns.
 const WAITING_PARTITIONS_MAX: usize = 100;
 
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -59,7 +59,7 @@ impl StateMachine {
     /// Starts from `applied`, the state at the last applied entry. `start` is the state before the first entry of the
     /// log.
     pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: Progress) -> StateMachine {
-        let start = Some(start).filter(|start| start.last.is_some());
+        let start = start.last.is_some().then_some(start);
         probe(|| AppliedUpTo(applied.last));
         progress.publish(Applied::from(&applied), []);
         let state = Arc::new(Mutex::new(applied));
@@ -84,23 +84,26 @@ impl StateMachine {
         self.state.lock().expect("no holder panics")
     }
 
-    fn fold(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
+    fn apply_entry(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
         let mut applied = self.state.lock().expect("no holder panics");
         // openraft's own tests of a state machine leave gaps between the indexes.
         assert!(Some(entry.id) > applied.last, "entry {} is applied after {:?}", entry.id, applied.last);
+
         let step = applied.state.decide(entry)?;
         probe(|| AppliedUpTo(Some(entry.id)));
         self.grown.push(step.placement.partition);
-        Ok(applied.apply_step(entry, step))
+        let outcome = applied.apply_step(entry, step);
+        assert_eq!(applied.last, Some(entry.id), "the state must end at the entry that was just applied");
+        Ok(outcome)
     }
 
-    /// Publishes the progress first, so that a caller with an answer can read its records. `began`: when the state
+    /// Publishes the progress first, so that a caller with a response can read its records. `began`: when the state
     /// machine got the entries.
-    fn answer(&mut self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Outcome)>, began: Instant) {
+    fn respond(&mut self, responses: &mut Vec<(ApplyResponder<TypeConfig>, Outcome)>, began: Instant) {
         let applied = Applied::from(&*self.state());
         self.store.shared().journal.note(applied.last, [(Action::Apply, began, clock::now())]);
         self.progress.publish(applied, self.grown.drain(..));
-        for (responder, response) in answers.drain(..) {
+        for (responder, response) in responses.drain(..) {
             responder.send(response);
         }
     }
@@ -121,25 +124,29 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let began = clock::now();
-        let mut answers = Vec::new();
-        let (mut applied, mut last, mut proposed_here) = (0, None, false);
+        let mut responses = Vec::new();
+        let mut applied = 0;
+        let mut last = None;
+        let mut proposed_here = false;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let entry = types::to_log(&entry);
-            let folded = self.fold(&entry);
-            let outcome = folded.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
+            let outcome = self.apply_entry(&entry);
+            let outcome = outcome.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
             last = Some(entry.id.index);
+
             let is_large = matches!(&outcome, Outcome::Topic(topic) if topic.partitions.len() > WAITING_PARTITIONS_MAX);
             if let Some(responder) = responder {
                 proposed_here = true;
-                answers.push((responder, outcome));
+                responses.push((responder, outcome));
             }
             applied += 1;
             if applied % PUBLISH_EVERY == 0 || is_large {
-                self.answer(&mut answers, began);
+                self.respond(&mut responses, began);
             }
         }
-        self.answer(&mut answers, began);
+
+        self.respond(&mut responses, began);
         if let Some(last) = last {
             self.store.shared().measures.applied(last, began, proposed_here);
         }
@@ -154,6 +161,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if meta.last_log_id != snapshot.last.map(types::log_id) {
             return Err(io::Error::other("the snapshot's last entry differs from its metadata"));
         }
+
+        // openraft ignores a leader's snapshot unless it is newer than the committed entry.
+        let applied = self.state().last;
+        assert!(applied <= snapshot.last, "a snapshot up to {:?} is installed after entry {applied:?}", snapshot.last);
+
         self.store.install(snapshot.clone()).await?;
         self.current.advance(snapshot.clone());
         probe(|| AppliedUpTo(snapshot.last));

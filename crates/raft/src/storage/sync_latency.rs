@@ -48,7 +48,8 @@ impl SyncLatency {
 
 /// Each step is a blocking call of its own, timed with the node's clock. So the simulation can delay each step.
 async fn median_sync(disk: Arc<dyn Disk>, path: PathBuf) -> io::Result<Duration> {
-    let (opened, at) = (disk.clone(), path.clone());
+    let opened = disk.clone();
+    let at = path.clone();
     let file = blocking(move || opened.open(&at, OpenMode::CreateNew)).await?;
     let times = sync_times(&file).await;
     drop(file);
@@ -62,7 +63,8 @@ async fn median_sync(disk: Arc<dyn Disk>, path: PathBuf) -> io::Result<Duration>
 async fn sync_times(file: &Arc<dyn File>) -> io::Result<[Duration; SYNCS]> {
     let mut times = [Duration::ZERO; SYNCS];
     for (round, time) in times.iter_mut().enumerate() {
-        let (written, synced) = (file.clone(), file.clone());
+        let written = file.clone();
+        let synced = file.clone();
         blocking(move || written.write_all_at(&[round as u8; BYTES], 0)).await?;
         let began = clock::now();
         blocking(move || synced.sync_data()).await?;

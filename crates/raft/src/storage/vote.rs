@@ -88,7 +88,8 @@ fn encode(vote: &Vote, owner: Identity) -> [u8; 41] {
 fn decode(body: &[u8]) -> Option<(Vote, Identity)> {
     let (term, rest) = body.split_first_chunk::<8>()?;
     let (node, rest) = rest.split_first_chunk::<8>()?;
-    let (term, node) = (u64::from_le_bytes(*term), u64::from_le_bytes(*node));
+    let term = u64::from_le_bytes(*term);
+    let node = u64::from_le_bytes(*node);
     let (committed, owner) = rest.split_first()?;
     let vote = match committed {
         0 => Vote::new(term, node),

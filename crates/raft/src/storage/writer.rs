@@ -1,5 +1,5 @@
-//! The only task that appends to the log, truncates it and saves the vote. It takes these requests from a queue, in their
-//! order.
+//! The only task that appends to the log, truncates it and saves the vote. It takes these requests from a queue, in
+//! their order.
 //!
 //! The writer writes all queued appends as one batch and syncs once. Meanwhile the next batch gathers in the queue. A
 //! failed write or sync is final: the writer tries nothing again, and all later requests fail with the same reason.
@@ -8,8 +8,11 @@ use crate::journal::Action;
 use crate::stop::Stop;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::removal::Removal;
+use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
 use crate::storage::vote::VoteFile;
+use crate::types::{TypeConfig, Vote};
+use openraft::storage::IOFlushed;
 use seedlog_log::{Entry, PurgedFiles, Reader, WriteError};
 use seedlog_runtime::{BlockingThread, blocking, buggify, clock, spawn};
 use std::collections::VecDeque;
@@ -87,6 +90,21 @@ struct Idle {
     due: bool,
 }
 
+/// The entries that one sync makes durable.
+#[derive(Default)]
+struct WriteBatch {
+    entries: Vec<Entry>,
+    /// The epoch in which the last entry was appended.
+    epoch: u64,
+    /// The appends whose last entry is in this batch.
+    completions: Vec<Completion>,
+}
+
+struct Completion {
+    flushed: IOFlushed<TypeConfig>,
+    reserved: Vec<Reserved>,
+}
+
 struct Writer {
     /// `None` while a blocking step uses the log.
     log: Option<seedlog_log::Writer>,
@@ -107,19 +125,21 @@ struct Writer {
 
 impl Writer {
     async fn run(mut self) {
-        self.arm();
+        self.schedule_tick();
         while let Some(request) = self.next().await {
             self.disk_space.set_checkpoint_bytes(self.reader.checkpoint_bytes());
             if self.failed.is_some() {
                 if let Some(done) = self.refuse(request) {
-                    return drop(done);
+                    drop(done);
+                    return;
                 }
                 continue;
             }
             match request {
                 Request::Append { .. } => {
                     self.put_back(request);
-                    self.batch().await;
+                    let batch = self.take_batch();
+                    self.write_batch(batch).await;
                 }
                 Request::Committed { index } => self.log().set_committed(index),
                 Request::Truncate { from } => drop(self.write(move |log| log.truncate_from(from)).await),
@@ -128,21 +148,17 @@ impl Writer {
                     self.remove(purged);
                 }
                 Request::Vote { vote, done } => {
-                    let file = self.vote.clone();
-                    let operation = self.shared.begin_disk_operation();
-                    let saved = self.thread.run(move || file.save(&vote)).await;
-                    drop(operation);
-                    self.stop_on_error(saved);
-                    self.answer(done);
+                    self.save_vote(vote).await;
+                    self.respond(done);
                 }
                 Request::Install { checkpoint, done } => {
                     let purged = self.write(move |log| log.install(&checkpoint)).await;
                     self.remove(purged);
-                    self.answer(done);
+                    self.respond(done);
                 }
                 Request::Close { index, done } => {
                     self.write(move |log| log.close(index)).await;
-                    self.answer(done);
+                    self.respond(done);
                 }
                 Request::Adopt { repaired, done } => {
                     let adopted = self.write(move |log| log.adopt(&repaired)).await;
@@ -151,21 +167,34 @@ impl Writer {
                 }
                 Request::Tick => self.tick().await,
                 Request::Shutdown { done } => {
-                    if self.log().unsealed() {
-                        self.write(seedlog_log::Writer::seal).await;
-                    }
-                    if self.failed.is_none()
-                        && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
-                    {
-                        tracing::warn!(%error, "cannot note where the log ends; the next start is as after a crash");
-                    }
-                    self.write(|log| log.finish_deferred()).await;
+                    self.close_log().await;
                     self.removal.finish().await;
-                    return drop(done);
+                    drop(done);
+                    return;
                 }
             }
             self.start_deferred();
         }
+    }
+
+    async fn save_vote(&mut self, vote: Vote) {
+        let file = self.vote.clone();
+        let operation = self.shared.begin_disk_operation();
+        let saved = self.thread.run(move || file.save(&vote)).await;
+        drop(operation);
+        self.stop_on_error(saved);
+    }
+
+    async fn close_log(&mut self) {
+        if self.log().unsealed() {
+            self.write(seedlog_log::Writer::seal).await;
+        }
+        if self.failed.is_none()
+            && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
+        {
+            tracing::warn!(%error, "cannot note where the log ends; the next start is as after a crash");
+        }
+        self.write(|log| log.finish_deferred()).await;
     }
 
     /// Lets another thread write the checkpoint of a new segment.
@@ -189,6 +218,7 @@ impl Writer {
             let request = self.requests.recv().await?;
             self.gather(request);
         }
+
         while let Ok(request) = self.requests.try_recv() {
             self.gather(request);
         }
@@ -213,49 +243,62 @@ impl Writer {
     /// A tick has no place in the order, because it must not split a batch.
     fn gather(&mut self, request: Request) {
         match request {
-            Request::Tick => (self.idle.armed, self.idle.due) = (false, true),
+            Request::Tick => {
+                self.idle.armed = false;
+                self.idle.due = true;
+            }
             request => self.pending.push_back(request),
         }
     }
 
-    /// Writes the appends at the front of the queue as one batch, and syncs once.
-    async fn batch(&mut self) {
-        let (mut batch, mut bytes, mut flushed) = (Vec::new(), 0, Vec::new());
-        let mut epoch = 0;
-        loop {
-            match self.take() {
-                Some(Request::Append { mut entries, reserved, epoch: appended_in, flushed: callback }) => {
-                    let rest = entries.split_off(fitting(&entries, &mut bytes));
-                    if !entries.is_empty() {
-                        epoch = appended_in;
+    /// Takes the appends at the front of the queue, as many as fit into one batch.
+    fn take_batch(&mut self) -> WriteBatch {
+        let mut batch = WriteBatch::default();
+        let mut bytes = 0;
+        while let Some(request) = self.take() {
+            match request {
+                Request::Append { mut entries, reserved, epoch, flushed } => {
+                    assert!(batch.epoch <= epoch, "an append of epoch {epoch} is queued after epoch {}", batch.epoch);
+
+                    let count = fitting(&entries, &mut bytes);
+                    let rest = entries.split_off(count);
+                    if count > 0 {
+                        batch.epoch = epoch;
                     }
-                    batch.append(&mut entries);
-                    if rest.is_empty() {
-                        flushed.push((callback, reserved));
-                        if buggify!("small_batch") {
-                            break;
-                        }
-                        continue;
+                    batch.entries.append(&mut entries);
+
+                    if !rest.is_empty() {
+                        self.put_back(Request::Append { entries: rest, reserved, epoch, flushed });
+                        break;
                     }
-                    let rest = Request::Append { entries: rest, reserved, epoch: appended_in, flushed: callback };
-                    self.put_back(rest);
-                    break;
+                    batch.completions.push(Completion { flushed, reserved });
+                    if buggify!("small_batch") {
+                        break;
+                    }
                 }
                 // No truncation lies between this request and the batch, so the index refers to the same log.
-                Some(Request::Committed { index }) => self.log().set_committed(index),
-                Some(other) => {
+                Request::Committed { index } => self.log().set_committed(index),
+                other => {
                     self.put_back(other);
                     break;
                 }
-                None => break,
             }
         }
-        let last = batch.last().map(|entry| entry.id);
-        self.shared.measures.batch_entries.count(batch.len());
-        let (writing, syncing, disk_space) = (self.shared.clone(), self.shared.clone(), self.disk_space.clone());
+        batch
+    }
+
+    /// Writes the batch, syncs once, and then acknowledges its appends.
+    async fn write_batch(&mut self, batch: WriteBatch) {
+        let WriteBatch { entries, epoch, completions } = batch;
+        let last = entries.last().map(|entry| entry.id);
+        self.shared.measures.batch_entries.count(entries.len());
+
+        let writing = self.shared.clone();
+        let syncing = self.shared.clone();
+        let disk_space = self.disk_space.clone();
         let log = self.log.take().expect("no step is under way");
         let began = clock::now();
-        let write = move |log: &mut seedlog_log::Writer| writing.measures.writes.time(|| log.write(&batch));
+        let write = move |log: &mut seedlog_log::Writer| writing.measures.writes.time(|| log.write(&entries));
         let sync = move |log: &mut seedlog_log::Writer| {
             let written = clock::now();
             log.sync()?;
@@ -265,39 +308,43 @@ impl Writer {
             disk_space.measure();
             Ok(())
         };
+
         let operation = self.shared.begin_disk_operation();
         let (log, result) = self.thread.run_in_turn(log, write, sync).await;
         drop(operation);
         self.log = Some(log);
         self.stop_on_error(result);
+
         if self.failed.is_none()
             && let Some(last) = last
         {
             self.shared.synced(last.index, epoch);
         }
-        for (callback, reserved) in flushed {
+
+        for Completion { flushed, reserved } in completions {
             drop(reserved);
-            callback.io_completed(self.outcome());
+            flushed.io_completed(self.outcome());
         }
         self.idle.since = clock::now();
-        self.arm();
+        self.schedule_tick();
     }
 
     async fn tick(&mut self) {
         if self.idle.since.elapsed() < IDLE && !buggify!("early_seal") {
-            self.arm();
+            self.schedule_tick();
         } else if self.log().unsealed() {
             self.write(seedlog_log::Writer::seal).await;
         }
     }
 
     /// Schedules a tick if there is a batch to seal.
-    fn arm(&mut self) {
+    fn schedule_tick(&mut self) {
         if self.idle.armed || self.failed.is_some() || !self.log().unsealed() {
             return;
         }
         self.idle.armed = true;
-        let (queue, at) = (self.queue.clone(), self.idle.since + IDLE);
+        let queue = self.queue.clone();
+        let at = self.idle.since + IDLE;
         drop(spawn(async move {
             clock::sleep_until(at).await;
             if let Some(queue) = queue.upgrade() {
@@ -342,6 +389,7 @@ impl Writer {
             Ok(done) => return Some(done),
             Err(error) => error,
         };
+
         let reason = error.to_string();
         self.stop.fail(&reason);
         self.failed.get_or_insert(reason);
@@ -352,7 +400,7 @@ impl Writer {
         self.failed.as_ref().map_or(Ok(()), |reason| Err(io::Error::other(reason.clone())))
     }
 
-    fn answer(&self, done: Done) {
+    fn respond(&self, done: Done) {
         // The receiver may be gone.
         let _ = done.send(self.outcome());
     }
@@ -362,7 +410,7 @@ impl Writer {
         match request {
             Request::Append { flushed, .. } => flushed.io_completed(self.outcome()),
             Request::Vote { done, .. } | Request::Install { done, .. } | Request::Close { done, .. } => {
-                self.answer(done);
+                self.respond(done);
             }
             // The receiver may be gone.
             Request::Adopt { done, .. } => drop(done.send(self.outcome().map(|()| false))),

@@ -35,7 +35,8 @@ impl Machine {
     fn build(node_id: u64) -> Machine {
         let disk = SimDisk::new(node_id);
         let running: Arc<Mutex<Option<Node>>> = Arc::default();
-        let (its_disk, its_running) = (disk.clone(), running.clone());
+        let its_disk = disk.clone();
+        let its_running = running.clone();
         let host: NodeHandle = Handle::current()
             .create_node()
             .ip(format!("10.0.0.{node_id}").parse().unwrap())
@@ -61,7 +62,8 @@ impl Machine {
 
     /// Produces one record on this node.
     async fn produce(&self, text: &str) -> u64 {
-        let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
+        let node = self.node().await;
+        let record = Bytes::from(text.to_owned());
         let host = Handle::current().get_node(self.id).unwrap();
         host.spawn(async move { node.default_partition().produce(vec![record]).await.unwrap().first_offset })
             .await
@@ -70,7 +72,8 @@ impl Machine {
 
     /// As [`Machine::produce`], but returns the error.
     async fn try_produce(&self, text: &str) -> Result<u64, ProduceError> {
-        let (node, record) = (self.node().await, Bytes::from(text.to_owned()));
+        let node = self.node().await;
+        let record = Bytes::from(text.to_owned());
         let host = Handle::current().get_node(self.id).unwrap();
         host.spawn(async move { Ok(node.default_partition().produce(vec![record]).await?.first_offset) }).await.unwrap()
     }
@@ -245,7 +248,8 @@ async fn a_removed_node_hears_no_more_and_a_leader_can_be_chosen() {
     let me = asked.await.unwrap();
     assert_eq!(leader(&machines).await, to);
     let gone = ((leads + 2) % 3) as u64 + 1;
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
     host.spawn(async move { node.membership().remove_member(gone).await.unwrap() }).await.unwrap();
     let members = machines[to].node().await.monitor().status().members;
     assert_eq!(members.len(), 2, "{members:?}");
@@ -257,8 +261,10 @@ async fn a_removed_node_hears_no_more_and_a_leader_can_be_chosen() {
 async fn a_removed_leader_makes_no_further_change() {
     let machines = cluster().await;
     let leads = leader(&machines).await;
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
-    let (me, other) = (leads as u64 + 1, ((leads + 1) % 3) as u64 + 1);
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
+    let me = leads as u64 + 1;
+    let other = ((leads + 1) % 3) as u64 + 1;
     let changed = host.spawn(async move {
         node.membership().remove_member(me).await.unwrap();
         // The first call comes while openraft still lets this node lead, the second one long after that.
@@ -278,7 +284,8 @@ async fn a_removed_leader_makes_no_further_change() {
 async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet() {
     let machines = cluster().await;
     let leads = leader(&machines).await;
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
     let gone = ((leads + 1) % 3) as u64 + 1;
     let stays = (leads + 2) % 3;
     let left = host.spawn(async move {
@@ -305,8 +312,10 @@ async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet(
 async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     let machines = cluster().await;
     let leads = leader(&machines).await;
-    let (dead, other) = ((leads + 1) % 3, (leads + 2) % 3);
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
+    let dead = (leads + 1) % 3;
+    let other = (leads + 2) % 3;
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
     machines[dead].kill();
     let remove = |at: usize| {
         let node = node.clone();
@@ -324,7 +333,8 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
 async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     let machines = cluster().await;
     machines[2].kill();
-    let (first, new) = (machines[0].node().await, Machine::build(4).node().await);
+    let first = machines[0].node().await;
+    let new = Machine::build(4).node().await;
     let replaced = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
         let peer = Peer { name: "node-3".into(), rpc_addr: address(4), ..Peer::default() };
         first.membership().add_learner(4, peer).await.unwrap();
@@ -342,7 +352,8 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
 async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let machines = cluster().await;
     let leads = leader(&machines).await;
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
     let gone = ((leads + 1) % 3) as u64 + 1;
     let removed = host.spawn(async move {
         let mut begun = 0;
@@ -385,7 +396,8 @@ async fn a_cluster_with_equal_logs_trims_after_a_restart_on_full_disks() {
         Handle::current().restart(machine.id);
     }
     let machine = &machines[leader(&machines).await];
-    let (node, host) = (machine.node().await, Handle::current().get_node(machine.id).unwrap());
+    let node = machine.node().await;
+    let host = Handle::current().get_node(machine.id).unwrap();
     assert_eq!(host.spawn(async move { node.default_partition().trim(20).await.unwrap() }).await.unwrap(), 20);
 }
 
@@ -447,7 +459,8 @@ async fn changes_of_topics_leave_full_followers_the_space_for_a_trim() {
     for follower in machines.iter().filter(|machine| machine.id != leads.id) {
         follower.disk.set_space_bytes(Some(follower.disk.used_bytes() + RESERVE_BYTES / 32 * 5));
     }
-    let (node, host) = (leads.node().await, Handle::current().get_node(leads.id).unwrap());
+    let node = leads.node().await;
+    let host = Handle::current().get_node(leads.id).unwrap();
     let flooding = host.spawn(async move {
         let change = || seedlog_log::Command::SetTopic { topic: 0, change: Default::default() };
         let mut answer = node.submit_command(change()).await;
@@ -532,7 +545,8 @@ async fn lost_entries_are_restored_although_the_first_peer_is_too_old_to_serve_t
     clock::sleep(Duration::from_secs(1)).await;
     let old = WithoutCall { path_end: "/Entries", address: address(2), ..WithoutCall::default() };
     set_versions(old.clone());
-    let (dir, hurt) = (Path::new("/groups/0"), &machines[0]);
+    let dir = Path::new("/groups/0");
+    let hurt = &machines[0];
     let mut stores = hurt.disk.list(dir).unwrap();
     stores.retain(|name| name.ends_with(".store"));
     let damage = |at: usize| assert!(hurt.disk.break_sector(&dir.join(&stores[at]), 200));
@@ -561,9 +575,11 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
     let machines = cluster().await;
     machines[0].produce("record 0").await;
     let leads = leader(&machines).await;
-    let (node, host) = (machines[leads].node().await, Handle::current().get_node(machines[leads].id).unwrap());
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
     let term = node.monitor().status().term;
-    let (hurt, sound) = (&machines[(leads + 1) % 3], (leads + 2) % 3);
+    let hurt = &machines[(leads + 1) % 3];
+    let sound = (leads + 2) % 3;
     let hurt_id = ((leads + 1) % 3) as u64 + 1;
     let transfer = |to: Option<u64>| {
         let node = node.clone();

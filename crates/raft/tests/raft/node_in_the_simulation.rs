@@ -63,7 +63,8 @@ async fn live(disk: SimDisk, acked: Arc<Mutex<Acked>>, life: u64) {
     check(&node, &acked).await;
     acked.lock().unwrap().restarts += 1;
     for producer in 0..3 {
-        let (node, acked) = (node.clone(), acked.clone());
+        let node = node.clone();
+        let acked = acked.clone();
         seedlog_runtime::spawn(async move {
             for number in 0.. {
                 let record = Bytes::from(format!("life {life}, producer {producer}, record {number}"));
@@ -105,7 +106,8 @@ async fn acked_records_survive_kills_and_power_losses_at_any_step() {
             if rng.random_bool(0.6) { disk.power_loss(seed * 100 + life) } else { disk.crash_process() }
         }
         let machine = Handle::current().create_node().build();
-        let (disk, remembered) = (disk.clone(), acked.clone());
+        let disk = disk.clone();
+        let remembered = acked.clone();
         let last = machine.spawn(async move {
             let node = start(&disk).await;
             check(&node, &remembered).await;
@@ -128,7 +130,8 @@ async fn a_failed_sync_stops_the_node_and_the_next_start_has_all_that_was_acked(
     }
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
     let partition = node.default_partition();
-    let (failed, waiter) = (partition.produce(vec![record(20)]), partition.wait_for(1000));
+    let failed = partition.produce(vec![record(20)]);
+    let waiter = partition.wait_for(1000);
     let failed = failed.await.unwrap_err();
     assert!(matches!(failed, seedlog_raft::ProduceError::Unknown { .. }), "{failed:?}");
     waiter.await;

@@ -175,7 +175,9 @@ async fn the_slow_removal_of_trimmed_segments_does_not_delay_a_write() {
 
 #[tokio::test]
 async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_no_place_for_new_ones() {
-    let (dir, disk, wait_max) = (tempfile::tempdir().unwrap(), SlowDisk::default(), Duration::from_millis(200));
+    let dir = tempfile::tempdir().unwrap();
+    let disk = SlowDisk::default();
+    let wait_max = Duration::from_millis(200);
     let config = NodeConfig {
         in_flight_bytes_max: 10_000,
         leader_wait_max: wait_max,
@@ -221,7 +223,8 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
 
 #[tokio::test]
 async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), SlowDisk::default());
+    let dir = tempfile::tempdir().unwrap();
+    let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
     node.default_partition().produce(vec!["first".into()]).await.unwrap();
     let stalled = stall(&disk.reads).await;
@@ -238,7 +241,8 @@ async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
 
 #[tokio::test]
 async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), SlowDisk::default());
+    let dir = tempfile::tempdir().unwrap();
+    let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
     let trim = seedlog_log::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
     let _stalled = stall(&disk.syncs).await;

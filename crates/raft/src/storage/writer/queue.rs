@@ -17,7 +17,8 @@ pub enum Request {
         entries: Vec<Entry>,
         /// What is reserved for the entries, until all of them are durable.
         reserved: Vec<Reserved>,
-        /// The epoch of the [`RecentEntries`](crate::storage::recent_entries::RecentEntries) when the entries were appended.
+        /// The epoch of the [`RecentEntries`](crate::storage::recent_entries::RecentEntries) when the entries were
+        /// appended.
         epoch: u64,
         flushed: IOFlushed<TypeConfig>,
     },
@@ -43,7 +44,7 @@ pub enum Request {
         index: u64,
         done: Done,
     },
-    /// Replaces a segment by its repaired copy. The answer is `false` if the segment has changed or is gone.
+    /// Replaces a segment by its repaired copy. The response is `false` if the segment has changed or is gone.
     Adopt {
         repaired: Box<RepairedSegment>,
         done: oneshot::Sender<io::Result<bool>>,
@@ -70,14 +71,14 @@ impl Queue {
         self.requests.send(request).map_err(|_| ended())
     }
 
-    /// Sends the request and waits for its answer.
+    /// Sends the request and waits for its response.
     ///
     /// # Errors
     /// If the writer has failed or ended.
     pub async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<io::Result<T>>) -> Request) -> io::Result<T> {
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         self.send(request(done))?;
-        answer.await.map_err(|_| ended())?
+        response.await.map_err(|_| ended())?
     }
 }
 

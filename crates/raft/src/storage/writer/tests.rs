@@ -120,7 +120,9 @@ async fn the_committed_index_splits_no_batch_and_is_durable_with_the_next_one() 
 #[tokio::test]
 async fn a_vote_between_two_appends_keeps_its_place() {
     let world = World::new();
-    let (first, vote, second) = (world.append(0..1, 10), world.vote(), world.append(1..2, 10));
+    let first = world.append(0..1, 10);
+    let vote = world.vote();
+    let second = world.append(1..2, 10);
     first.await.unwrap();
     vote.await.unwrap();
     second.await.unwrap();
@@ -159,7 +161,9 @@ async fn a_failed_sync_is_final_and_fails_all_that_is_queued_behind_it() {
     world.append(0..1, 10).await.unwrap();
     let fault = Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 };
     world.disk.inject(fault);
-    let (first, vote, second) = (world.append(1..2, 10), world.vote(), world.append(2..3, 10));
+    let first = world.append(1..2, 10);
+    let vote = world.vote();
+    let second = world.append(2..3, 10);
     let error = first.await.unwrap_err().to_string();
     assert!(error.contains("sync") && error.contains("00000000000000000000.store"), "{error}");
     assert_eq!(vote.await.unwrap_err().to_string(), error);

@@ -1,0 +1,291 @@
+//! The rules of readiness: a pure function of [`Facts`], without locks or clocks.
+
+use crate::membership::VOTERS_MAX;
+use crate::types::Membership;
+use seedlog_log::EntryId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Why clients cannot use a node.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unready {
+    /// The cluster has removed the node.
+    #[error(
+        "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
+         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}` with \
+         the `--addr` of a member, where OLD is the voter that leaves"
+    )]
+    Removed { node_id: u64 },
+    /// The names of the voters that do not respond. The others are not a majority.
+    #[error(
+        "{} of {voters} voters reachable: {} {} not",
+        voters.saturating_sub(missing.len()),
+        missing.join(", "),
+        if missing.len() == 1 { "is" } else { "are" }
+    )]
+    NoMajority { voters: usize, missing: Vec<String> },
+    /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
+    #[error("the disk has not finished a read or a write for more than {longest:?}")]
+    DiskStalled { longest: Duration },
+    /// A segment is still damaged after its repair, or its files do not open.
+    #[error("the disk cannot read what this node has written")]
+    DiskUnreadable,
+    /// The follower has no space for the entries of its leader, so it falls behind.
+    #[error("the disk is full, so this node cannot store the newest records")]
+    DiskFull,
+    /// The follower can neither forward writes nor confirm reads.
+    #[error("this node hears the leader, but its own calls do not reach the leader")]
+    LeaderUnreachable,
+    /// The names of the members that take no entries, or take them too late. They include this node, or the other
+    /// voters are not a majority.
+    #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
+    ReplicationStuck { stuck: Vec<String> },
+    /// The node has reached a majority and heard no leader for longer than an election takes.
+    #[error("no leader has called this node for {longest:?}, although a majority of the voters answers it")]
+    LeaderSilent { longest: Duration },
+    #[error("no leader")]
+    NoLeader,
+    /// The node has not applied all entries that were committed before this term, or it follows the leader so late that
+    /// its reads fail.
+    #[error("this node has not applied all committed entries yet")]
+    CatchingUp,
+    /// The node is new, or has a new disk. Until it votes, the cluster may not survive the restart of a voter.
+    #[error("the leader has not made this node a voter yet")]
+    NotVotingYet,
+    /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
+    #[error(
+        "the new cluster waits until {} of --bootstrap-expect vote; check that the nodes reach each other's gRPC port",
+        missing.join(", ")
+    )]
+    AwaitingFounders { missing: Vec<String> },
+}
+
+impl Unready {
+    /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
+    pub fn is_lasting(&self) -> bool {
+        !matches!(self, Unready::NoLeader | Unready::CatchingUp | Unready::NotVotingYet)
+    }
+}
+
+/// This node's contact with a leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Leader {
+    ThisNode,
+    /// The leader of the current term has sent a request recently.
+    Heard,
+    NotHeard,
+}
+
+/// What a node knows at one moment. Collecting the facts of a ready node allocates nothing.
+pub struct Facts<'a> {
+    pub node_id: u64,
+    pub node_name: &'a str,
+    pub has_stopped: bool,
+    /// Another node has reported that the cluster removed this one.
+    pub is_removed: bool,
+    /// The newest membership in the log, committed or not.
+    pub membership: &'a Membership,
+    pub committed_membership: &'a Membership,
+
+    /// The time limit that a disk operation has exceeded.
+    pub disk_stalled_for: Option<Duration>,
+    pub is_disk_unreadable: bool,
+    /// This node has refused a leader's entries, and they would still not fit.
+    pub is_disk_full: bool,
+
+    pub leader: Leader,
+    /// This node's calls do not reach the newest leader.
+    pub is_leader_unreachable: bool,
+    /// The time limit for an election, if this node has been without a leader for longer.
+    pub leader_silent_for: Option<Duration>,
+    /// The voters that do not respond. Empty if the others are a majority.
+    pub missing: Vec<u64>,
+    /// The members that accept no entries from the leader.
+    pub stuck: BTreeSet<u64>,
+
+    pub term: u64,
+    pub applied: Option<EntryId>,
+    /// This node applies a leader's committed entries too late to serve reads.
+    pub is_behind: bool,
+}
+
+/// Why the node is not ready; `None` if it is. If there are several reasons, returns the most likely cause of the
+/// others. Does not cover the wait for the founders.
+pub fn decide(facts: &Facts) -> Option<Unready> {
+    // After a stop, the other facts keep their last values.
+    if facts.has_stopped {
+        return Some(Unready::NoLeader);
+    }
+    if facts.is_removed && facts.leader == Leader::NotHeard {
+        return Some(Unready::Removed { node_id: facts.node_id });
+    }
+
+    if let Some(longest) = facts.disk_stalled_for {
+        return Some(Unready::DiskStalled { longest });
+    }
+    if facts.is_disk_unreadable {
+        return Some(Unready::DiskUnreadable);
+    }
+    if facts.is_disk_full && facts.leader != Leader::ThisNode {
+        return Some(Unready::DiskFull);
+    }
+
+    if !facts.missing.is_empty() {
+        let voters = facts.membership.voter_ids().count();
+        return Some(Unready::NoMajority { voters, missing: names(facts.membership, &facts.missing) });
+    }
+    if facts.stuck.contains(&facts.node_id) || !is_majority_without(facts.membership, &facts.stuck) {
+        return Some(Unready::ReplicationStuck { stuck: names(facts.membership, &facts.stuck) });
+    }
+
+    if facts.leader == Leader::NotHeard {
+        return Some(match facts.leader_silent_for {
+            Some(longest) => Unready::LeaderSilent { longest },
+            None => Unready::NoLeader,
+        });
+    }
+
+    let follows = facts.leader == Leader::Heard;
+    if follows && facts.is_leader_unreachable {
+        return Some(Unready::LeaderUnreachable);
+    }
+
+    let has_applied_this_term = facts.applied.is_some_and(|last| last.term == facts.term);
+    if !has_applied_this_term || (follows && facts.is_behind) {
+        return Some(Unready::CatchingUp);
+    }
+    awaits_promotion(facts).then_some(Unready::NotVotingYet)
+}
+
+/// Whether this node does not vote, although the cluster has room for a voter, or a voter has this node's name.
+fn awaits_promotion(facts: &Facts) -> bool {
+    let membership = facts.committed_membership;
+    // A change that is half done still needs a majority of the old voters.
+    let Some(old_voters) = membership.get_joint_config().first() else { return false };
+    if old_voters.contains(&facts.node_id) {
+        return false;
+    }
+
+    let has_this_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == facts.node_name);
+    old_voters.len() < VOTERS_MAX || old_voters.iter().any(has_this_name)
+}
+
+fn names<'a>(membership: &Membership, node_ids: impl IntoIterator<Item = &'a u64>) -> Vec<String> {
+    let name = |node_id: &u64| match membership.get_node(node_id) {
+        Some(peer) if !peer.name.is_empty() => peer.name.clone(),
+        _ => format!("{node_id:016x}"),
+    };
+    node_ids.into_iter().map(name).collect()
+}
+
+pub fn is_majority_without(membership: &Membership, missing: &BTreeSet<u64>) -> bool {
+    let has_majority =
+        |voters: &BTreeSet<u64>| voters.is_empty() || voters.difference(missing).count() > voters.len() / 2;
+    // While the voters change, decisions need a majority of the old voters and a majority of the new ones.
+    membership.get_joint_config().iter().all(has_majority)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Leader::{NotHeard, ThisNode};
+    use super::Unready::*;
+    use super::*;
+    use crate::types::Peer;
+    use std::collections::BTreeMap;
+    use std::ops::RangeInclusive;
+
+    /// The nodes `n1` to `n20`, with one set of voters, or with the old and the new set.
+    fn membership<const N: usize>(voters: [RangeInclusive<u64>; N]) -> Membership {
+        let node = |id: u64| (id, Peer { name: format!("n{id}"), ..Peer::default() });
+        let nodes: BTreeMap<u64, Peer> = (1..=20).map(node).collect();
+        Membership::new(voters.map(BTreeSet::from_iter).to_vec(), nodes).unwrap()
+    }
+
+    /// Node 1 follows a leader, and has no fault.
+    fn healthy(membership: &Membership) -> Facts<'_> {
+        Facts {
+            node_id: 1,
+            node_name: "n1",
+            has_stopped: false,
+            is_removed: false,
+            membership,
+            committed_membership: membership,
+            disk_stalled_for: None,
+            is_disk_unreadable: false,
+            is_disk_full: false,
+            leader: Leader::Heard,
+            is_leader_unreachable: false,
+            leader_silent_for: None,
+            missing: Vec::new(),
+            stuck: BTreeSet::new(),
+            term: 7,
+            applied: Some(EntryId { term: 7, index: 100 }),
+            is_behind: false,
+        }
+    }
+
+    const LONGEST: Duration = Duration::from_secs(3);
+
+    fn stuck(names: &[&str]) -> Unready {
+        ReplicationStuck { stuck: names.iter().map(ToString::to_string).collect() }
+    }
+
+    #[test]
+    fn each_fault_hides_the_less_basic_ones() {
+        type Fault = fn(&mut Facts);
+        let faults: [(Fault, Unready); 12] = [
+            (|it| it.node_id = 4, NotVotingYet),
+            (|it| it.is_behind = true, CatchingUp),
+            (|it| it.is_leader_unreachable = true, LeaderUnreachable),
+            (|it| it.leader = NotHeard, NoLeader),
+            (|it| it.leader_silent_for = Some(LONGEST), LeaderSilent { longest: LONGEST }),
+            (|it| it.stuck = [2, 3].into(), stuck(&["n2", "n3"])),
+            (|it| it.missing = vec![1, 2], NoMajority { voters: 3, missing: vec!["n1".into(), "n2".into()] }),
+            (|it| it.is_disk_full = true, DiskFull),
+            (|it| it.is_disk_unreadable = true, DiskUnreadable),
+            (|it| it.disk_stalled_for = Some(LONGEST), DiskStalled { longest: LONGEST }),
+            (|it| it.is_removed = true, Removed { node_id: 4 }),
+            (|it| it.has_stopped = true, NoLeader),
+        ];
+
+        let three = membership([1..=3]);
+        let mut facts = healthy(&three);
+        for (add_fault, expected) in faults {
+            add_fault(&mut facts);
+            assert_eq!(decide(&facts), Some(expected));
+        }
+    }
+
+    #[test]
+    fn readiness_depends_on_the_role_and_the_membership() {
+        let three = membership([1..=3]);
+        let shrinking = membership([1..=3, 1..=2]);
+        let promoting = membership([2..=3, 1..=3]);
+        let complete = membership([2..=VOTERS_MAX as u64 + 1]);
+        let follower = || healthy(&three);
+        let leader = || Facts { leader: ThisNode, ..follower() };
+
+        let cases = [
+            ("a follower", follower(), None),
+            ("a leader", leader(), None),
+            ("added again", Facts { is_removed: true, ..follower() }, None),
+            ("the silence has ended", Facts { leader_silent_for: Some(LONGEST), ..follower() }, None),
+            ("a full follower", Facts { is_disk_full: true, ..follower() }, Some(DiskFull)),
+            ("a full leader", Facts { is_disk_full: true, ..leader() }, None),
+            ("lagged before it led", Facts { is_behind: true, ..leader() }, None),
+            ("cut off before it led", Facts { is_leader_unreachable: true, ..leader() }, None),
+            ("a new term", Facts { term: 8, ..leader() }, Some(CatchingUp)),
+            ("nothing applied", Facts { applied: None, ..follower() }, Some(CatchingUp)),
+            ("this node is stuck", Facts { stuck: [1].into(), ..follower() }, Some(stuck(&["n1"]))),
+            ("a minority is stuck", Facts { stuck: [2].into(), ..follower() }, None),
+            ("no new majority", Facts { stuck: [2].into(), ..healthy(&shrinking) }, Some(stuck(&["n2"]))),
+            ("no name", Facts { stuck: [1, 255].into(), ..follower() }, Some(stuck(&["n1", "00000000000000ff"]))),
+            ("half promoted", Facts { committed_membership: &promoting, ..follower() }, Some(NotVotingYet)),
+            ("a spare learner", healthy(&complete), None),
+            ("replaces a voter", Facts { node_name: "n2", ..healthy(&complete) }, Some(NotVotingYet)),
+        ];
+        for (case, facts, expected) in cases {
+            assert_eq!(decide(&facts), expected, "{case}");
+        }
+    }
+}
