@@ -72,13 +72,15 @@ impl Totals {
 /// has no upper bound, and counts as its lower one.
 fn quantile(buckets: &[(f64, u64)], share: f64) -> Option<f64> {
     let all: u64 = buckets.iter().map(|(_, count)| count).sum();
-    let (mut left, mut lower) = (all as f64 * share, 0.0);
+    let mut left = all as f64 * share;
+    let mut lower = 0.0;
     for (upper, count) in buckets {
         let count = *count as f64;
         if count > 0.0 && left <= count {
             return Some(if upper.is_finite() { lower + left / count * (upper - lower) } else { lower });
         }
-        (left, lower) = (left - count, *upper);
+        left -= count;
+        lower = *upper;
     }
     None
 }

@@ -34,7 +34,8 @@ impl Service {
     }
 
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the leadership may or may not have moved.
+    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the leadership may or may not
+    /// have moved.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
         let to = match request.id.as_str() {
@@ -53,7 +54,8 @@ impl Service {
     /// replaced.
     pub async fn replace_server(&self, request: ReplaceServerRequest) -> Result<ReplaceServerResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
-        let (old, new) = (servers::parse_id(&request.old_id)?, servers::parse_id(&request.new_id)?);
+        let old = servers::parse_id(&request.old_id)?;
+        let new = servers::parse_id(&request.new_id)?;
         let address = self.address_to_add(new)?;
         let replaced = membership.replace_member(old, new, address).await;
         replaced.map_err(|error| self.change_error(error, Some(old)))?;

@@ -1,7 +1,7 @@
-//! [`Call`]: one call of a client, over gRPC, HTTP or Kafka's protocol. Calls are counted and timed only here.
+//! [`Call`]: one call of a client, over gRPC, HTTP or the Kafka protocol. Calls are counted and timed only here.
 //!
-//! A call begins when its request arrives, and ends with the answer. Each request of a produce stream is one call. A tail
-//! a scrub or a backup is one call until its stream ends. A call that is dropped without an answer was cancelled.
+//! A call begins when its request arrives, and ends with the response. Each request of a produce stream is one call. A
+//! tail, scrub or backup is one call until its stream ends. A call that is dropped without a response was cancelled.
 //!
 //! When a call ends, the tracer decides whether it keeps the call. A kept call gets a span here, and the node adds the
 //! spans of its entry.
@@ -114,7 +114,7 @@ impl Method {
         GRPC_METHODS.iter().copied().chain(Api::ALL.iter().copied().map(Method::Kafka))
     }
 
-    /// Whether an answer ends only when its client wants no more.
+    /// Whether a response ends only when its client wants no more.
     fn is_endless(self) -> bool {
         matches!(self, Method::ConsumeStream | Method::Scrub | Method::Backup)
     }
@@ -188,7 +188,7 @@ pub struct Call {
     calls: Arc<Calls>,
     method: Method,
     began: Instant,
-    /// The code, once the call has its answer.
+    /// The code, once the call has its response.
     code: Code,
     /// Why the call failed. The error's text may quote the request, so a trace does not get it.
     reason: Cow<'static, str>,
@@ -249,7 +249,7 @@ impl Call {
         })
     }
 
-    /// Ends the call with its answer, which is an error or not.
+    /// Ends the call with its response, which is an error or not.
     pub fn end(mut self, error: Option<&impl Failed>) {
         self.code = match error {
             None => Code::Ok,
@@ -265,7 +265,8 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let (Calls { methods, tracer, .. }, ended) = (&*self.calls, clock::now());
+        let Calls { methods, tracer, .. } = &*self.calls;
+        let ended = clock::now();
         let kept = self.trace.as_ref().and_then(|call| tracer.end(call, ended));
         let finished = &methods[Method::all().take_while(|method| *method != self.method).count()];
         finished.by_code[self.code as usize].fetch_add(1, Ordering::Relaxed);
@@ -293,16 +294,16 @@ impl Drop for Call {
     }
 }
 
-/// The answers of a call that is a stream. Their end, or an error among them, ends the call.
+/// The responses of a call that is a stream. Their end, or an error among them, ends the call.
 pub struct Answers<S> {
-    answers: Pin<Box<S>>,
+    responses: Pin<Box<S>>,
     /// `None` once the call has ended.
     call: Option<Call>,
 }
 
 impl<S> Answers<S> {
-    pub fn new(answers: S, call: Option<Call>) -> Answers<S> {
-        Answers { answers: Box::pin(answers), call }
+    pub fn new(responses: S, call: Option<Call>) -> Answers<S> {
+        Answers { responses: Box::pin(responses), call }
     }
 }
 
@@ -310,16 +311,16 @@ impl<T, E: Failed, S: Stream<Item = Result<T, E>>> Stream for Answers<S> {
     type Item = Result<T, E>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Option<Result<T, E>>> {
-        let answer = self.answers.as_mut().poll_next(context);
-        let error = match &answer {
+        let response = self.responses.as_mut().poll_next(context);
+        let error = match &response {
             Poll::Ready(None) => None,
             Poll::Ready(Some(Err(error))) => Some(error),
-            _ => return answer,
+            _ => return response,
         };
         if let Some(call) = self.call.take() {
             call.end(error);
         }
-        answer
+        response
     }
 }
 

@@ -95,7 +95,7 @@ impl ClientAddrs {
         caller.host.as_ref().is_some_and(|called| self.has(called) && !(is_local && is_loopback(called)))
     }
 
-    /// Whether a client of Kafka gets these addresses. It names the host that it has called only with TLS. Any other
+    /// Whether a Kafka client gets these addresses. It names the host that it has called only with TLS. Any other
     /// client gets them, except that loopback addresses would lead a neighbouring container to itself.
     pub(crate) fn are_for_kafka(&self, caller: &Caller) -> bool {
         match &caller.host {
@@ -175,7 +175,8 @@ mod tests {
             ("localhost:1", "::ffff:127.0.0.1", Some("[::1]"), false, true),
             ("localhost:1", "127.0.0.1", None, false, true),
         ] {
-            let (addrs, caller) = (addrs.parse::<ClientAddrs>().unwrap(), caller(from, called));
+            let addrs = addrs.parse::<ClientAddrs>().unwrap();
+            let caller = caller(from, called);
             assert_eq!(
                 (addrs.are_for_grpc(&caller), addrs.are_for_kafka(&caller)),
                 (grpc, kafka),

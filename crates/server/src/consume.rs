@@ -39,10 +39,10 @@ pub(crate) struct Reader {
 
 /// The result of a read, with at least one record.
 pub(crate) struct Fetched {
-    pub answer: ConsumeResponse,
+    pub response: ConsumeResponse,
     /// The offset after the last record.
     pub next: u64,
-    /// Counts the memory of the answer.
+    /// Counts the memory of the response.
     pub charge: Charge,
 }
 
@@ -70,7 +70,7 @@ impl Reader {
                         start = self.wait_for_start(asked, &request) => start,
                     }
                 });
-                // After the wait, with or without a new record, the read below gives the current answer.
+                // After the wait, with or without a new record, the read below gives the current response.
                 let start = waited.await.ok().transpose()?;
                 // The access control list may have changed during the wait.
                 self.service.open(Action::Consume, &self.topic)?;
@@ -80,7 +80,7 @@ impl Reader {
                     _ => self.read(start.unwrap_or(asked), shape).await,
                 }
             }
-            answer => answer,
+            response => response,
         }
     }
 
@@ -97,7 +97,7 @@ impl Reader {
             match self.at_start(request, shape).await {
                 // A trim came between finding the start and reading there: find the start again.
                 Err(error) if is_overtaken(&error, request) => {}
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -127,10 +127,10 @@ impl Reader {
     }
 
     async fn read(&self, offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
-        Ok(self.fetch(offset, shape).await?.answer)
+        Ok(self.fetch(offset, shape).await?.response)
     }
 
-    /// The read is a task, because the transport stops polling when a client does not read its answers. The read
+    /// The read is a task, because the transport stops polling when a client does not read its responses. The read
     /// would then keep one of the few places for reads, and its records would not count. The task ends as soon as its
     /// connection must close.
     pub(crate) async fn fetch(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
@@ -149,34 +149,34 @@ impl Reader {
         let kept = self.partition.read(from, records_max, bytes_max).await.map_err(|error| self.failed(error))?;
         let mut next = kept.last().map_or(from, seedlog_log::StoredBatch::next_offset);
         let batches: Vec<StoredBatch> = kept.iter().map(|stored| sent(stored, self.number, from)).collect();
-        let mut answer = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
+        let mut response = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
         let mut bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
         // The batches count before the next wait, because further reads go on meanwhile.
         let mut charge = account.charge(bytes);
         if field == Field::Batches {
-            answer.batches = batches;
+            response.batches = batches;
         } else {
             // Decoded records can take far more memory than their batches, and count only afterwards.
             account.turn().await;
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
-            (answer.records, bytes) = self
+            (response.records, bytes) = self
                 .service
                 .decoder()
                 .records(self.partition.id(), &batches, records_max, bytes_max)
                 .map_err(undecodable)?;
-            next = from + answer.records.len() as u64;
+            next = from + response.records.len() as u64;
         }
         if field != Field::Record {
-            answer.run_id = self.service.run_id();
-            answer.entry_index = kept.iter().rfind(|stored| stored.first_offset < next).map_or(0, |last| last.index);
+            response.run_id = self.service.run_id();
+            response.entry_index = kept.iter().rfind(|stored| stored.first_offset < next).map_or(0, |last| last.index);
         }
         self.service.traffic().consumed.add(next - from, bytes as u64);
         let elements =
-            answer.records.iter().map(|record| 1 + record.headers.len()).sum::<usize>() + answer.batches.len();
+            response.records.iter().map(|record| 1 + record.headers.len()).sum::<usize>() + response.batches.len();
         charge.set(bytes + elements * size_of::<Record>());
-        answer.record = answer.records.pop_if(|_| field == Field::Record);
-        Ok(Fetched { answer, next, charge })
+        response.record = response.records.pop_if(|_| field == Field::Record);
+        Ok(Fetched { response, next, charge })
     }
 
     /// The offset at which the request starts.
@@ -226,7 +226,7 @@ fn start_time_ms(request: &ConsumeRequest) -> u64 {
     u64::try_from(request.start_time_ms).unwrap_or(0)
 }
 
-/// How many records one answer carries, and in which field.
+/// How many records one response carries, and in which field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub field: Field,
@@ -244,7 +244,7 @@ pub(crate) enum Field {
 }
 
 impl Shape {
-    /// `bytes` is the approximate size of an answer if the request sets no limit.
+    /// `bytes` is the approximate size of a response if the request sets no limit.
     pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
         let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
         let field = if request.batches { Field::Batches } else { Field::Records };

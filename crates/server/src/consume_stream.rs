@@ -58,20 +58,20 @@ pub(crate) async fn consume_stream(
         if tail.ended {
             return None;
         }
-        let answer = tail.answer().await;
+        let response = tail.response().await;
         if tail.ahead.is_empty() {
             (tail.ahead, tail.charge) = Default::default();
         }
-        tail.ended = answer.is_err();
+        tail.ended = response.is_err();
         if let Some(next) = tail.next {
             tail.open.is_at(next - tail.ahead.len() as u64);
         }
-        Some((answer, tail))
+        Some((response, tail))
     }))
 }
 
 impl Tail {
-    async fn answer(&mut self) -> Result<ConsumeResponse, ApiError> {
+    async fn response(&mut self) -> Result<ConsumeResponse, ApiError> {
         if self.shape.field != Field::Record {
             return self.read(self.shape).await;
         }
@@ -108,11 +108,11 @@ impl Tail {
             // The access control list may have changed since the stream began.
             self.reader.service.open(Action::Consume, &self.request.topic)?;
             match self.reader.fetch(from, shape).await {
-                Ok(Fetched { answer, next, charge }) => {
+                Ok(Fetched { response, next, charge }) => {
                     self.charge = charge;
                     self.next = Some(next);
                     self.may_move = false;
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) if self.may_move && is_overtaken(&error, &self.request) => from = self.begin().await?,
                 // Woken too early: wait again.
@@ -131,7 +131,8 @@ impl Tail {
                 offsets => (offsets.start, true),
             },
             Start::Earliest => {
-                // A node that lags would wait at an offset that was trimmed long ago. A tail also works without a leader.
+                // A node that lags would wait at an offset that was trimmed long ago. A tail also works without a
+                // leader.
                 let (first, next) = reader.partition.range();
                 if first == next {
                     _ = reader.while_in_service(reader.partition.confirmed_range()).await?;
@@ -141,7 +142,8 @@ impl Tail {
             }
             _ => (reader.start(request).await?, false),
         };
-        (self.next, self.may_move) = (Some(start), has_records);
+        self.next = Some(start);
+        self.may_move = has_records;
         Ok(start)
     }
 }

@@ -32,7 +32,9 @@ impl Decoder {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<Record>, usize), BadBatch> {
-        let (mut out, mut bytes, mut elements) = (Vec::new(), 0, 0);
+        let mut out = Vec::new();
+        let mut bytes = 0;
+        let mut elements = 0;
         for stored in batches {
             let records = self.decompressed(partition, stored)?;
             let all = records.bytes();
@@ -67,7 +69,8 @@ impl Decoder {
             return Ok(records.clone());
         }
         let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
-        let (mut cache, mut bytes) = (cache(), 0);
+        let mut cache = cache();
+        let mut bytes = 0;
         cache.push_front((key, records.clone()));
         cache.truncate(CACHED_MAX);
         cache.retain(|(_, records)| {

@@ -27,36 +27,36 @@ impl Service {
     }
 
     /// # Errors
-    /// If the caller may not administrate the node.
+    /// If the caller may not administer the node.
     pub async fn diagnose(&self, request: DiagnoseRequest) -> Result<DiagnoseResponse, ApiError> {
         self.open_cluster()?;
-        let mut answer = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
-        answer.findings.extend(self.held_back().map(held_back));
-        answer.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
+        let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
+        response.findings.extend(self.held_back().map(held_back));
+        response.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
         {
             let _turn = self.turn_for_all_offsets().await;
             let (groups, topics) = self.monitor().groups();
-            answer.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()).await);
+            response.findings.extend(crate::groups::findings(&groups, &topics, clock::wall_ms()).await);
         }
         if let Some(program) = self.program() {
             let looking = program.clone();
             let found = clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings())).await;
-            answer.findings.extend(found.unwrap_or_else(|_| {
+            response.findings.extend(found.unwrap_or_else(|_| {
                 let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
                 vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk, and what the kernel logs about it")]
             }));
-            answer.settings = program.settings();
+            response.settings = program.settings();
             if request.with_details {
-                answer.log_lines = program.log_lines();
+                response.log_lines = program.log_lines();
             }
         }
         #[cfg(feature = "http")]
         if request.with_details {
-            answer.metrics = crate::http::metrics_page(&crate::endpoints::Stage::Serving(self.clone())).await;
+            response.metrics = crate::http::metrics_page(&crate::endpoints::Stage::Serving(self.clone())).await;
         }
         // The last step, so that the caller can compare it with its own clock.
-        answer.clock_ms = clock::wall_ms();
-        Ok(answer)
+        response.clock_ms = clock::wall_ms();
+        Ok(response)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the node's ports serve. Before the log is open, the node answers that it is alive and why it does not serve
+//! What the node's ports serve. Before the log is open, the node reports that it is alive and why it does not serve
 //! yet. Then the same ports and connections serve the log.
 
 use crate::guard::guard;
@@ -10,7 +10,7 @@ use seedlog_runtime::rpc::Services;
 use seedlog_runtime::watch;
 use std::sync::Arc;
 
-/// What the node can answer at the moment.
+/// What the node can serve at the moment.
 #[derive(Clone)]
 pub enum Stage {
     /// The log is not open yet.
@@ -48,7 +48,9 @@ pub struct Endpoints {
 impl Endpoints {
     /// `rpc_addr` is the address that the node advertises; `reason` says why it does not serve yet.
     pub fn new(rpc_addr: &str, reason: &str, acl: Option<Acl>) -> Endpoints {
-        let (reason, rpc_addr, counters) = (reason.to_owned(), rpc_addr.to_owned(), RepairCounters::default());
+        let reason = reason.to_owned();
+        let rpc_addr = rpc_addr.to_owned();
+        let counters = RepairCounters::default();
         let stage = Stage::Starting { reason, rpc_addr: rpc_addr.clone(), counters: counters.clone() };
         let stage = watch::channel(stage).0;
         let healthy = watch::channel(false).0;
@@ -79,7 +81,8 @@ impl Endpoints {
 
     /// Sets the reason why the node does not serve yet, as text for people.
     pub fn set_starting_reason(&self, reason: String) {
-        let (rpc_addr, counters) = (self.rpc_addr.clone(), self.counters.clone());
+        let rpc_addr = self.rpc_addr.clone();
+        let counters = self.counters.clone();
         self.stage.send(Stage::Starting { reason, rpc_addr, counters });
     }
 

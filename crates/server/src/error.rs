@@ -8,10 +8,11 @@ use seedlog_log::{BadGroup, BadTopic, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 
 impl Service {
-    /// Translates the error of a write to `topic`, or to the group of this name. Logs a full disk once, until records are accepted again.
+    /// Translates the error of a write to `topic`, or to the group of this name. Logs a full disk once, until records
+    /// are accepted again.
     pub(crate) fn produce_error(&self, error: ProduceError, topic: &str) -> ApiError {
         if let ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
-            && self.is_first_without_room()
+            && self.note_disk_is_full()
         {
             tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
         }
@@ -27,9 +28,13 @@ impl Service {
 
     /// Says why the node is not ready, if it knows more than that there is no leader.
     fn explained(&self, error: ApiError) -> ApiError {
-        let is_open = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
-        let why = self.monitor().why_not_ready().filter(|why| is_open && *why != seedlog_raft::Unready::NoLeader);
-        why.map_or(error, |why| ApiError::NotReady { what: why.to_string() })
+        let is_vague = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
+        match self.monitor().why_not_ready() {
+            Some(why) if is_vague && why != seedlog_raft::Unready::NoLeader => {
+                ApiError::NotReady { what: why.to_string() }
+            }
+            _ => error,
+        }
     }
 
     pub(crate) fn trim_error(&self, error: TrimError, topic: &str) -> ApiError {

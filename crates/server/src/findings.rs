@@ -13,6 +13,7 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
             found.push(finding(reason, certainty, what, advice));
         }
     };
+
     let latency @ SyncLatency { heartbeat, sync } = node.sync_latency();
     if let (Some(least), Some(sync)) = (latency.heartbeat_least(), sync) {
         let what = format!(
@@ -22,20 +23,25 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
         let advice = format!("set heartbeat-ms to at least {} on every node, or use a faster disk", least.as_millis());
         add(node.status().members.len() > 1, "SLOW_DISK", Certainty::Likely, what, &advice);
     }
+
     let damaged = "a segment of the log is damaged, and no peer has sent its entries yet";
     let advice = "check that the other nodes run; `seedlog node scrub` names the damage";
     add(node.damaged_since().is_some(), "DAMAGED", Certainty::Certain, damaged.to_owned(), advice);
+
     let abandoned = node.live_repairs().abandoned;
     let lost = format!("{abandoned} repairs of the log were abandoned, because no node has the entries");
     let advice =
         "`seedlog node scrub` names the damage; check the disk, and restore a backup or trim the damaged records";
     add(abandoned > 0, "ENTRIES_LOST", Certainty::Certain, lost, advice);
+
     let tail = "the end of the log is lost, and the node does not vote until it has the entries again";
     let advice = "keep the other nodes running, and check this node's disk";
     add(node.is_tail_lost(), "TAIL_LOST", Certainty::Certain, tail.to_owned(), advice);
+
     let lost = node.silently_lost_entries();
     let what = format!("the disk has lost {lost} synced entries without an error");
     add(lost > 0, "DISK_LOSES_DATA", Certainty::Certain, what, "replace this disk");
+
     if let Some(seconds) = node.clock_behind_log_ms().map(|ms| ms / 1000) {
         let what = format!("the clock is {seconds} s behind the log's last append time, so reads by time are inexact");
         let advice = "set the clock if it is wrong; otherwise append times stand still until the clock reaches them";
@@ -51,7 +57,8 @@ pub(crate) fn problems(node: &Monitor) -> Vec<String> {
     let expired = expired_certificates()
         .into_iter()
         .map(|file| format!("its {file} certificate has expired; see `seedlog doctor`"));
-    full.into_iter().chain(expired).chain(findings(node).into_iter().filter(is_problem).map(|it| it.what)).collect()
+    let others = findings(node).into_iter().filter(is_problem).map(|it| it.what);
+    full.into_iter().chain(expired).chain(others).collect()
 }
 
 fn unready(why: &Unready) -> Finding {

@@ -25,8 +25,8 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
-/// How many answers of a produce stream may wait for the transport.
-const ANSWERS_AHEAD: usize = 16;
+/// How many responses of a produce stream may wait for the transport.
+const RESPONSES_AHEAD: usize = 16;
 
 /// Adds the services of `log.v1` to what a listener serves.
 pub fn add_log(services: Services, service: Service) -> Services {
@@ -65,8 +65,8 @@ impl Grpc {
         (service.in_call(&call), call)
     }
 
-    /// Answers a call that has one request and one answer. `waits`: the request asks the node to wait.
-    async fn answer<Q: Message + Default, A>(
+    /// Handles a call that has one request and one response. `waits`: the request asks the node to wait.
+    async fn unary<Q: Message + Default, A>(
         &self,
         method: Method,
         waits: bool,
@@ -77,42 +77,45 @@ impl Grpc {
         if waits {
             call.waits();
         }
-        let answer = match received(request) {
+        let response = match received(request) {
             Ok(request) => run(&service, request).instrument(call.log_span()).await,
             Err(malformed) => Err(malformed),
         };
-        call.end(answer.as_ref().err());
-        (service, answer)
+        call.end(response.as_ref().err());
+        (service, response)
     }
 
-    /// As [`Grpc::answer`], with a hint for clients that look for the leader.
+    /// As [`Grpc::unary`], with a hint for clients that look for the leader.
     async fn hinted<Q: Message + Default, A: Message + Default>(
         &self,
         method: Method,
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
     ) -> Reply<A> {
-        let (service, answer) = self.answer(method, false, request, run).await;
-        leader_hint::hinted(&service, answer)
+        let (service, response) = self.unary(method, false, request, run).await;
+        leader_hint::hinted(&service, response)
     }
 
-    /// Answers a call that has one request and a stream of answers.
+    /// Handles a call that has one request and a stream of responses.
     async fn stream<Q, A, S>(
         &self,
         method: Method,
         request: Request<Q>,
         run: impl AsyncFnOnce(Service, Q) -> Result<S, ApiError>,
-    ) -> Reply<Answers<A>>
+    ) -> Reply<ResponseStream<A>>
     where
         Q: Message + Default,
         A: Message + Default + 'static,
         S: Stream<Item = Result<A, ApiError>> + Send + 'static,
     {
         let (service, call) = self.begin(method, &request);
-        let answers = async { run(service, received(request)?).await };
-        match answers.await {
-            Ok(answers) => {
-                Ok(Response::new(wire_stream(call::Answers::new(answers, Some(call)).map_err(Status::from)).boxed()))
+        let responses = match received(request) {
+            Ok(request) => run(service, request).await,
+            Err(malformed) => Err(malformed),
+        };
+        match responses {
+            Ok(responses) => {
+                Ok(Response::new(wire_stream(call::Answers::new(responses, Some(call)).map_err(Status::from)).boxed()))
             }
             Err(refused) => {
                 call.end(Some(&refused));
@@ -123,12 +126,12 @@ impl Grpc {
 }
 
 type Reply<M> = Result<Response<M>, Status>;
-type Answers<M> = BoxStream<'static, Result<M, Status>>;
+type ResponseStream<M> = BoxStream<'static, Result<M, Status>>;
 
 #[tonic::async_trait]
 impl Log for Grpc {
-    type ConsumeStreamStream = Answers<ConsumeResponse>;
-    type ProduceStreamStream = Answers<ProduceResponse>;
+    type ConsumeStreamStream = ResponseStream<ConsumeResponse>;
+    type ProduceStreamStream = ResponseStream<ProduceResponse>;
 
     async fn produce(&self, request: Request<ProduceRequest>) -> Reply<ProduceResponse> {
         self.hinted(Method::Produce, request, Service::produce).await
@@ -136,22 +139,25 @@ impl Log for Grpc {
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
         let waits = request.get_ref().wait_ms > 0;
-        let (_, answer) = self.answer(Method::Consume, waits, request, Service::consume).await;
-        Ok(Response::new(wire(answer?)?))
+        let (_, response) = self.unary(Method::Consume, waits, request, Service::consume).await;
+        Ok(Response::new(wire(response?)?))
     }
 
-    async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<Answers<ConsumeResponse>> {
+    async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<ResponseStream<ConsumeResponse>> {
         let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request).await;
         self.stream(Method::ConsumeStream, request, tail).await
     }
 
-    async fn produce_stream(&self, request: Request<Streaming<ProduceRequest>>) -> Reply<Answers<ProduceResponse>> {
+    async fn produce_stream(
+        &self,
+        request: Request<Streaming<ProduceRequest>>,
+    ) -> Reply<ResponseStream<ProduceResponse>> {
         let service = self.called_by(&request);
         let requests = wire_stream(request.into_inner()).map_err(blame);
-        let (sender, answers) = mpsc::channel(ANSWERS_AHEAD);
+        let (sender, responses) = mpsc::channel(RESPONSES_AHEAD);
         seedlog_runtime::spawn(pump(service.clone(), requests, sender));
-        let answers = Response::new(wire_stream(ReceiverStream::new(answers)).boxed());
-        Ok(leader_hint::with_hint(&service, answers))
+        let responses = Response::new(wire_stream(ReceiverStream::new(responses)).boxed());
+        Ok(leader_hint::with_hint(&service, responses))
     }
 
     async fn register_producer(&self, request: Request<RegisterProducerRequest>) -> Reply<RegisterProducerResponse> {
@@ -159,21 +165,21 @@ impl Log for Grpc {
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
-        let (service, answer) =
-            self.answer(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
-        let Err(ApiError::PermissionDenied { what }) = answer else { return Ok(Response::new(wire(answer?)?)) };
-        // After an error, the book's resolver has no address, and its client waits for ever. With this answer, the
+        let (service, response) =
+            self.unary(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
+        let Err(ApiError::PermissionDenied { what }) = response else { return Ok(Response::new(wire(response?)?)) };
+        // After an error, the book's resolver has no address, and its client waits forever. With this response, the
         // client makes its call and gets the refusal.
-        let mut answer = Response::new(wire(service.only_this_server())?);
-        answer.metadata_mut().insert_bin(seedlog_api::REFUSAL, MetadataValue::from_bytes(what.as_bytes()));
-        Ok(answer)
+        let mut response = Response::new(wire(service.only_this_server())?);
+        response.metadata_mut().insert_bin(seedlog_api::REFUSAL, MetadataValue::from_bytes(what.as_bytes()));
+        Ok(response)
     }
 }
 
 #[tonic::async_trait]
 impl Admin for Grpc {
-    type ScrubStream = Answers<ScrubResponse>;
-    type BackupStream = Answers<BackupResponse>;
+    type ScrubStream = ResponseStream<ScrubResponse>;
+    type BackupStream = ResponseStream<BackupResponse>;
 
     async fn trim(&self, request: Request<TrimRequest>) -> Reply<TrimResponse> {
         self.hinted(Method::Trim, request, Service::trim).await
@@ -224,13 +230,13 @@ impl Admin for Grpc {
 
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
         let set = async |service: &Service, request| service.set_log_levels(request);
-        let (_, answer) = self.answer(Method::SetLogLevels, false, request, set).await;
-        Ok(Response::new(wire(answer?)?))
+        let (_, response) = self.unary(Method::SetLogLevels, false, request, set).await;
+        Ok(Response::new(wire(response?)?))
     }
 
     async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Reply<DiagnoseResponse> {
-        let (_, answer) = self.answer(Method::Diagnose, false, request, Service::diagnose).await;
-        Ok(Response::new(wire(answer?)?))
+        let (_, response) = self.unary(Method::Diagnose, false, request, Service::diagnose).await;
+        Ok(Response::new(wire(response?)?))
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {

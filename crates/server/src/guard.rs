@@ -73,7 +73,7 @@ fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> 
         let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], CLUSTER, shown(caller.address));
         return allowed.map(|()| Rank::Node).map_err(|refused| Status::permission_denied(refused.to_string()));
     }
-    // `GetServers` has its own answer for a caller without rights.
+    // `GetServers` has its own response for a caller without permissions.
     if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
         return Ok(Rank::Stranger);
     }

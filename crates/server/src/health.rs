@@ -1,4 +1,4 @@
-//! `grpc.health.v1`: a node is serving exactly when `/readyz` answers 200. A watch that began before the log was open
+//! `grpc.health.v1`: a node is serving exactly when `/readyz` returns 200. A watch that began before the log was open
 //! continues afterwards.
 //!
 //! The simulation does not include this service.
@@ -20,7 +20,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Without `service`, the node does not serve yet.
 pub fn add_health(services: Services, service: Option<&Service>, serving: watch::Receiver<bool>) -> Services {
-    services.add(HealthServer::new(Answers { service: service.cloned(), serving }))
+    services.add(HealthServer::new(HealthService { service: service.cloned(), serving }))
 }
 
 /// Reports whether the node is ready, until it stops. The last value is false.
@@ -39,13 +39,13 @@ pub async fn run(service: Service, serving: watch::Sender<bool>) {
     serving.send(false);
 }
 
-struct Answers {
+struct HealthService {
     service: Option<Service>,
     /// What watchers are told. [`Health::check`] asks the node instead.
     serving: watch::Receiver<bool>,
 }
 
-impl Answers {
+impl HealthService {
     fn serves(&self) -> bool {
         self.service.as_ref().is_some_and(|service| service.unready_reasons().is_empty())
     }
@@ -57,7 +57,7 @@ fn is_known(service: &str) -> bool {
         .contains(&service)
 }
 
-fn answer(status: ServingStatus) -> HealthCheckResponse {
+fn response(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }
 
@@ -66,17 +66,18 @@ fn status(serving: bool) -> ServingStatus {
 }
 
 #[tonic::async_trait]
-impl Health for Answers {
+impl Health for HealthService {
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         let service = &request.get_ref().service;
         if !is_known(service) {
-            let (name, service) = (log_server::SERVICE_NAME, &service[..service.floor_char_boundary(100)]);
+            let name = log_server::SERVICE_NAME;
+            let service = &service[..service.floor_char_boundary(100)];
             let message = format!("there is no service {service:?}; use {name:?}, or \"\" for the whole server");
             return Err(Status::not_found(message));
         }
-        Ok(Response::new(answer(status(self.serves()))))
+        Ok(Response::new(response(status(self.serves()))))
     }
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
@@ -92,7 +93,7 @@ impl Health for Answers {
                 std::future::ready(Some(news.then_some(status)))
             })
             .filter_map(std::future::ready);
-        Ok(Response::new(statuses.map(|status| Ok(answer(status))).boxed()))
+        Ok(Response::new(statuses.map(|status| Ok(response(status))).boxed()))
     }
 }
 

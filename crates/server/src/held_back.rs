@@ -24,7 +24,8 @@ impl Service {
                 "enlarge the disks, or remove the files of other programs",
             ),
             Obstacle::NoRoom { needed_bytes, room_bytes } => {
-                let (needed, room) = (mib(needed_bytes), mib(room_bytes));
+                let needed = mib(needed_bytes);
+                let room = mib(room_bytes);
                 let why = format!(
                     "a disk has room for {room}, and the oldest segment has {needed} of live records of: {names}"
                 );

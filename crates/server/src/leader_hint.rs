@@ -1,5 +1,5 @@
-//! The hint `seedlog-leader: ID@HOST:PORT` in the metadata of a follower's answer, so that the client can send its next
-//! write to the leader directly. The hint may be outdated.
+//! The hint `seedlog-leader: ID@HOST:PORT` in the metadata of a follower's response, so that the client can send its
+//! next write to the leader directly. The hint may be outdated.
 
 use crate::servers::shown_id;
 use crate::service::Service;
@@ -20,14 +20,14 @@ fn hint(service: &Service) -> Option<MetadataValue<Ascii>> {
             addrs.of(&members.iter().find(|member| member.node_id == leader.node_id)?.name)?
         }
     };
-    // If the address is not valid in a header, the answer has no hint.
+    // If the address is not valid in a header, the response has no hint.
     MetadataValue::try_from(format!("{}@{}", shown_id(leader.node_id), rpc_addr)).ok()
 }
 
-/// The answer or the error, with the hint.
-pub fn hinted<M: Message + Default>(service: &Service, answer: Result<M, ApiError>) -> Result<Response<M>, Status> {
-    match answer {
-        Ok(answer) => Ok(with_hint(service, Response::new(wire(answer)?))),
+/// The response or the error, with the hint.
+pub fn hinted<M: Message + Default>(service: &Service, response: Result<M, ApiError>) -> Result<Response<M>, Status> {
+    match response {
+        Ok(response) => Ok(with_hint(service, Response::new(wire(response)?))),
         Err(error) => {
             let mut status = Status::from(error);
             if let Some(hint) = hint(service) {
@@ -38,9 +38,9 @@ pub fn hinted<M: Message + Default>(service: &Service, answer: Result<M, ApiErro
     }
 }
 
-pub fn with_hint<M>(service: &Service, mut answer: Response<M>) -> Response<M> {
+pub fn with_hint<M>(service: &Service, mut response: Response<M>) -> Response<M> {
     if let Some(hint) = hint(service) {
-        answer.metadata_mut().insert(LEADER, hint);
+        response.metadata_mut().insert(LEADER, hint);
     }
-    answer
+    response
 }

@@ -1,7 +1,7 @@
-//! The API of a node: the services of `log.v1` over gRPC, Kafka's protocol, and with the feature `http`
+//! The API of a node: the services of `log.v1` over gRPC, the Kafka protocol, and with the feature `http`
 //! also HTTP/JSON.
 //!
-//! All end at the methods of [`Service`], which check a request, ask the node and translate the answer. Handlers keep
+//! All end at the methods of [`Service`], which check a request, ask the node and translate the response. Handlers keep
 //! no state. "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
 #[cfg(feature = "http")]

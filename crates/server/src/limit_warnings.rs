@@ -36,7 +36,7 @@ impl LimitWarnings {
         last.get_or_insert_with(|| search(monitor)).found.iter().map(|near| near.warning(&may_see)).collect()
     }
 
-    /// Kafka's clients retry a refused producer, and show no reason.
+    /// Kafka clients retry a refused producer, and show no reason.
     pub fn log_refusal(&self, refusal: Refusal) {
         let mut logged_at = self.logged_at.lock().expect("no holder panics");
         if logged_at.is_none_or(|at| at.elapsed() >= LOG_EVERY) {

@@ -1,4 +1,4 @@
-//! Limits for the size of a request and its answer.
+//! Limits for the size of a request and its response.
 
 use seedlog_log::StateLimits;
 use seedlog_log::WriteLimits;
@@ -6,8 +6,8 @@ use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 
-/// The most records in one answer. Each needs at most 64 bytes of framing, so an answer with [`READ_BYTES_MAX`] and one
-/// more record stays below [`MESSAGE_BYTES_MAX`].
+/// The most records in one response. Each needs at most 64 bytes of framing, so a response with [`READ_BYTES_MAX`] and
+/// one more record stays below [`MESSAGE_BYTES_MAX`].
 pub(crate) const READ_RECORDS_MAX: usize = 32 << 10;
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
@@ -46,7 +46,7 @@ pub struct BadLimit {
     pub max: usize,
 }
 
-/// The largest `batch_bytes_max`. A larger batch could not be read back in one answer.
+/// The largest `batch_bytes_max`. A larger batch could not be read back in one response.
 const BATCH_BYTES_CEILING: usize = seedlog_api::DECOMPRESSED_BYTES_MAX;
 
 /// In a batch, a record needs up to this many bytes more than its key, value and headers.

@@ -1,7 +1,7 @@
 //! [`MemberCalls`]: limits the joins and syncs that one member of a group has open at this node.
 //!
-//! Their answers can be as large as the group, and the leader does not count the memory of its answers to other nodes.
-//! With this limit, those answers take a few times the size of all groups at most.
+//! Their responses can be as large as the group, and the leader does not count the memory of its responses to other
+//! nodes. With this limit, those responses take a few times the size of all groups at most.
 
 use seedlog_api::ApiError;
 use seedlog_groups::Request;
@@ -11,8 +11,12 @@ use std::sync::Mutex;
 /// A member has one such call. Further ones are from connections whose end the node has not noticed yet.
 const CALLS_MAX: usize = 4;
 
-/// The name of a group, and the id of a member or of an instance.
-type Member = (String, String);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Member {
+    group: String,
+    /// The member id, or the instance id.
+    id: String,
+}
 
 #[derive(Default)]
 pub(crate) struct MemberCalls(Mutex<BTreeMap<Member, usize>>);
@@ -24,7 +28,7 @@ pub(crate) struct MemberCall<'a> {
 }
 
 impl MemberCalls {
-    /// `None` for a request with a small answer, and for the join of a new member.
+    /// `None` for a request with a small response, and for the join of a new member.
     ///
     /// # Errors
     /// If the member has too many calls. The member may try again.
@@ -35,7 +39,9 @@ impl MemberCalls {
             Request::Sync(sync) => Some(&sync.member_id),
             Request::Heartbeat(_) | Request::Leave(_) => None,
         };
-        let Some(member) = id.map(|id| (request.group().to_owned(), id.clone())) else { return Ok(None) };
+        let Some(id) = id else { return Ok(None) };
+        let member = Member { group: request.group().to_owned(), id: id.clone() };
+
         let mut all = self.0.lock().expect("no holder panics");
         let calls = all.entry(member.clone()).or_default();
         if *calls == CALLS_MAX {

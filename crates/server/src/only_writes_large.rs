@@ -1,6 +1,6 @@
 //! Allows large messages only in the calls of `log.v1.Log` that write. tonic has one limit for a whole service.
 //!
-//! A call keeps the memory that is reserved for a large request until it answers. A read that is padded with unknown
+//! A call keeps the memory that is reserved for a large request until it responds. A read that is padded with unknown
 //! fields and waits for records would keep this memory from the writers.
 
 use seedlog_api::v1::log_server::{Log, LogServer};

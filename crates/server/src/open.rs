@@ -1,5 +1,5 @@
-//! The only way from a caller to the log. A handler opens a topic, a group or the cluster for an action, and gets a handle or a
-//! refusal. `guard.rs` gives out the node only after a check, so a handler without one does not compile.
+//! The only way from a caller to the log. A handler opens a topic, a group or the cluster for an action, and gets a
+//! handle or a refusal. `guard.rs` gives out the node only after a check, so a handler without one does not compile.
 //!
 //! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
 //!
@@ -45,7 +45,7 @@ impl Service {
         Ok(self.check(actions, &seedlog_auth::group(name))?.consumer_group(name))
     }
 
-    /// Whether the caller may learn that the group exists. The answer no does not count as a refused call.
+    /// Whether the caller may learn that the group exists. A denial does not count as a refused call.
     pub(crate) fn may_see_group(&self, name: &str) -> bool {
         self.may(&TO_DESCRIBE_A_GROUP, &seedlog_auth::group(name))
     }
@@ -55,7 +55,7 @@ impl Service {
         self.check(&[Action::Admin], CLUSTER)
     }
 
-    /// Opens the status of the cluster for a caller with any permission. An answer may name only the topics that pass
+    /// Opens the status of the cluster for a caller with any permission. A response may name only the topics that pass
     /// [`Service::may_see`].
     pub(crate) fn open_status(&self) -> Result<&Monitor, ApiError> {
         self.check(&ANY, ANY_TOPIC).map(Node::monitor)
@@ -88,12 +88,12 @@ impl Service {
         topics.register_producer().await.map_err(|error| self.produce_error(error, ""))
     }
 
-    /// Whether the caller may learn that `topic` exists. The answer no does not count as a refused call.
+    /// Whether the caller may learn that `topic` exists. A denial does not count as a refused call.
     pub(crate) fn may_see(&self, topic: &str) -> bool {
         self.may(&ANY, topic)
     }
 
-    /// Whether the caller may do one of the `actions` with `topic`. The answer no is neither counted nor logged.
+    /// Whether the caller may do one of the `actions` with `topic`. A denial is neither counted nor logged.
     pub(crate) fn may(&self, actions: &[Action], topic: &str) -> bool {
         let Some(acl) = self.acl() else { return true };
         let client = self.caller().identity.as_ref().filter(|identity| identity.is_client);
@@ -104,7 +104,8 @@ impl Service {
     /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.
     fn check(&self, actions: &[Action], object: &str) -> Result<&Node, ApiError> {
         let node = self.node().admit(self.caller(), actions, object)?;
-        self.check_cluster().map(|()| node)
+        self.check_cluster()?;
+        Ok(node)
     }
 }
 
@@ -133,7 +134,7 @@ impl Opened<'_> {
 
     /// The topic after all changes that were acknowledged before this call. Asks the leader.
     pub async fn confirmed(&self, id: Option<TopicId>) -> Result<Topic, ApiError> {
-        // The box keeps the futures of those calls small that do not come here.
+        // The box keeps the future small for the calls that do not come here.
         Box::pin(self.node.topics().confirm()).await.map_err(|error| self.service.read_error(error, self.name))?;
         self.local(id).ok_or_else(|| if id.is_some() { self.deleted() } else { self.unknown() })
     }
@@ -153,7 +154,8 @@ impl Opened<'_> {
         match self.partition_of(&topic, number) {
             // The partition may be newer than the state of this node.
             Err(ApiError::UnknownPartition { .. }) => {
-                self.partition_of(&self.confirmed(Some(topic.id())).await?, number)
+                let confirmed = self.confirmed(Some(topic.id())).await?;
+                self.partition_of(&confirmed, number)
             }
             found => found,
         }
@@ -161,7 +163,8 @@ impl Opened<'_> {
 
     /// The partition of `topic` with this `number`, or the only one. Does not ask the leader.
     pub fn partition_of(&self, topic: &Topic, number: Option<u32>) -> Result<Target, ApiError> {
-        let (name, partitions) = (|| self.name.to_owned(), topic.partitions());
+        let name = || self.name.to_owned();
+        let partitions = topic.partitions();
         if number.is_none() && partitions > 1 {
             return Err(ApiError::PartitionRequired { name: name(), partitions });
         }
@@ -179,11 +182,13 @@ impl Opened<'_> {
             Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() && !is_reserved(self.name) => {}
             found => return found,
         }
+
         // Each topic knows all producers.
         let is_known = |id| self.node.topics().local(DEFAULT_TOPIC).is_some_and(|topic| topic.producer(id).is_some());
         if let Some(id) = producer.filter(|id| !is_known(*id)) {
             return Err(ApiError::ProducerForgotten { id });
         }
+
         match self.create(TopicChange { partitions: Some(partitions), ..TopicChange::default() }).await {
             Ok(_) | Err(ApiError::TopicExists { .. }) => self.confirmed(None).await,
             // Only the creation is in doubt. No record was proposed, so the caller can try again.

@@ -31,7 +31,8 @@ impl Service {
     /// committed.
     ///
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the records may or may not be in the log.
+    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the records may or may not be
+    /// in the log.
     pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
         let name = std::mem::take(&mut request.topic);
         let write = self.checked(self.open(Action::Produce, &name)?, request).await?;
@@ -46,7 +47,8 @@ impl Service {
                 Ok(produced) => return Ok(self.appended(produced, &target, bytes)),
                 // This node knew a deleted topic, and nothing was appended. The request means the current topic.
                 Err(ProduceError::Refused(Refusal::UnknownTopic)) if may_resolve_again => {
-                    (target, may_resolve_again) = (Box::pin(write.confirmed_target()).await?, false);
+                    target = Box::pin(write.confirmed_target()).await?;
+                    may_resolve_again = false;
                 }
                 Err(error) => return Err(self.produce_error(error, &name)),
             }
@@ -98,18 +100,20 @@ impl Service {
         if batch.compression()? == Compression::None {
             return read(batch, self.limits());
         }
-        let (turn, limits) = (self.decompressions().acquire_owned().await, self.limits().clone());
+        let turn = self.decompressions().acquire_owned().await;
+        let limits = self.limits().clone();
         blocking(move || (read(batch, &limits), turn).0).await
     }
 
-    /// Counts the records, and returns the answer to their request. `bytes` is their size.
+    /// Counts the records, and returns the response to their request. `bytes` is their size.
     pub(crate) fn appended(&self, produced: Produced, target: &Target, bytes: u64) -> ProduceResponse {
         let Produced { first_offset, count, repeated, .. } = produced;
         if !repeated {
             self.traffic().produced.add(count.into(), bytes);
-            self.has_room();
+            self.note_disk_has_space();
         }
-        let (partition, topic_id) = (target.number, target.topic_id);
+        let partition = target.number;
+        let topic_id = target.topic_id;
         ProduceResponse { offset: first_offset, count, repeated, partition, topic_id, error: None }
     }
 }
@@ -128,7 +132,8 @@ impl Write<'_> {
 
     /// The partition according to the leader. Creates a missing topic only if a new topic would accept this request.
     pub async fn confirmed_target(&self) -> Result<Target, ApiError> {
-        let (conditions, producer) = (&self.append.conditions, self.append.batch.producer());
+        let conditions = &self.append.conditions;
+        let producer = self.append.batch.producer();
         let suits_new_topic = self.topic_id.is_none()
             && !conditions.mirror
             && self.partition.unwrap_or(0) == 0
@@ -142,7 +147,8 @@ impl Write<'_> {
     }
 
     async fn target_in(&self, topic: &Topic) -> Result<Target, ApiError> {
-        let (Append { conditions, batch, .. }, partitions) = (&self.append, topic.partitions());
+        let Append { conditions, batch, .. } = &self.append;
+        let partitions = topic.partitions();
         // A sequence and an expected offset hold for one partition, so the node must not choose another one for a
         // retry.
         let is_conditional = || conditions.expected_offset.is_some() || batch.producer().is_some();

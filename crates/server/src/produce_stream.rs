@@ -1,13 +1,13 @@
-//! `log.v1.ProduceStream`: proposes requests as they arrive, and answers them in order.
+//! `log.v1.ProduceStream`: proposes requests as they arrive, and responds to them in order.
 //!
-//! A request does not wait for the answers to earlier ones, so the requests of one stream share writes and syncs with
+//! A request does not wait for the responses to earlier ones, so the requests of one stream share writes and syncs with
 //! each other and with those of other clients. At most `in_flight_max` requests are unanswered.
 //!
-//! **Errors.** If a request set `errors_in_answers`, its answer carries the `error`, and the stream continues. The
-//! clients of the book do not know this field and would read such an answer as success at offset 0. For them the stream
-//! ends with the error as its status, after the answers to all earlier requests. Requests after a refused one are not
-//! proposed. Requests that were already in flight when an earlier one failed get no answer: the client does not know
-//! their outcome.
+//! **Errors.** If a request set `errors_in_answers`, its response carries the `error`, and the stream continues. The
+//! clients of the book do not know this field and would read such a response as success at offset 0. For them the
+//! stream ends with the error as its status, after the responses to all earlier requests. Requests after a refused one
+//! are not proposed. Requests that were already in flight when an earlier one failed get no response: the client does
+//! not know their outcome.
 //!
 //! **Topics.** For the whole stream, a name means the topic that had it at its first use. A second try with another
 //! topic would change the order of the records. So the leader confirms the name at its first use.
@@ -35,12 +35,12 @@ const QUEUED_BYTES: usize = 1 << 10;
 
 type Answer = Result<ProduceResponse, Status>;
 
-/// A request whose answer is due. Most are outcomes, and a box for each would cost more than the space.
+/// A request whose response is due. Most are outcomes, and a box for each would cost more than the space.
 #[allow(clippy::large_enum_variant)]
 enum Due {
     /// Raft has the request.
-    Outcome { proposed: Proposed, topic: String, in_answer: bool, call: Call },
-    /// The answer is known already, because the request was refused.
+    Outcome { proposed: Proposed, topic: String, errors_in_answers: bool, call: Call },
+    /// The response is known already, because the request was refused.
     Answer(Answer),
 }
 
@@ -51,21 +51,22 @@ struct Proposed {
 }
 
 /// Proposes requests until the stream of requests ends, the node stops, or a request fails and ends the stream. Then
-/// answers what is in flight. Returns early if the client no longer listens.
+/// responds to what is in flight. Returns early if the client no longer listens.
 ///
-/// This runs as a task of its own and not as a stream that the transport polls. A client that does not read its answers
-/// must not stop the progress of its proposals, since they may hold a place in a queue that all clients share.
+/// This runs as a task of its own and not as a stream that the transport polls. A client that does not read its
+/// responses must not stop the progress of its proposals, since they may hold a place in a queue that all clients
+/// share.
 ///
 /// Proposed requests make progress by themselves. So the task waits only for the first one in flight: when that one is
 /// answered, most of the later ones are answered too, and they did not wake the task.
-pub(crate) async fn pump<S>(service: Service, requests: S, answers: mpsc::Sender<Answer>)
+pub(crate) async fn pump<S>(service: Service, requests: S, responses: mpsc::Sender<Answer>)
 where
     S: Stream<Item = Result<ProduceRequest, Status>> + Send,
 {
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
     let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
-    let mut first = pin!(none_from(|due| service.answer(due)));
+    let mut first = pin!(none_from(|due| service.respond(due)));
     let mut behind: VecDeque<Due> = VecDeque::new();
     let mut answered: VecDeque<Answer> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
@@ -75,13 +76,13 @@ where
     let mut queues = service.caller().account.charge(0);
     loop {
         queues.set((behind.capacity() + answered.capacity() + topic_ids.len()) * QUEUED_BYTES);
-        while let Some(answer) = answered.pop_front() {
-            let last = answer.is_err();
-            match answers.try_send(answer) {
+        while let Some(response) = answered.pop_front() {
+            let last = response.is_err();
+            match responses.try_send(response) {
                 Ok(()) if !last => {}
                 Ok(()) | Err(TrySendError::Closed(_)) => return,
-                Err(TrySendError::Full(answer)) => {
-                    answered.push_front(answer);
+                Err(TrySendError::Full(response)) => {
+                    answered.push_front(response);
                     break;
                 }
             }
@@ -89,7 +90,7 @@ where
         if first.is_none()
             && let Some(due) = behind.pop_front()
         {
-            first.set(Some(service.answer(due)));
+            first.set(Some(service.respond(due)));
         }
         if taking && proposing.is_none() && service.stopping().is_set() {
             taking = false;
@@ -128,21 +129,21 @@ where
                 }
                 None => taking = false,
             },
-            answer = in_place(&mut first), if first.is_some() => {
+            response = in_place(&mut first), if first.is_some() => {
                 first.set(None);
-                taking &= answer.is_ok();
-                answered.push_back(answer);
+                taking &= response.is_ok();
+                answered.push_back(response);
             }
-            permit = answers.reserve(), if !answered.is_empty() => {
-                let (Ok(permit), Some(answer)) = (permit, answered.pop_front()) else { return };
-                let last = answer.is_err();
-                permit.send(answer);
+            permit = responses.reserve(), if !answered.is_empty() => {
+                let (Ok(permit), Some(response)) = (permit, answered.pop_front()) else { return };
+                let last = response.is_err();
+                permit.send(response);
                 if last {
                     return;
                 }
             }
             () = service.stopping().wait(), if taking && proposing.is_none() => {}
-            () = answers.closed() => return,
+            () = responses.closed() => return,
         }
     }
 }
@@ -162,15 +163,16 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 }
 
 impl Service {
-    /// Proposes the batch. Returns the answer that is due, and whether the stream ends with it.
+    /// Proposes the batch. Returns the response that is due, and whether the stream ends with it.
     async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Due, bool) {
-        let (mut topic, in_answer) = (std::mem::take(&mut request.topic), request.errors_in_answers);
+        let mut topic = std::mem::take(&mut request.topic);
+        let errors_in_answers = request.errors_in_answers;
         // The name outlives the request's reservation. If the message has the field twice, the name has the capacity of
         // the longer value.
         topic.shrink_to_fit();
         match self.proposed(&topic, request, &call).await {
-            Err(refused) => (Due::Answer(failure(refused, in_answer, call)), !in_answer),
-            Ok(proposed) => (Due::Outcome { proposed, topic, in_answer, call }, false),
+            Err(refused) => (Due::Answer(failure(refused, errors_in_answers, call)), !errors_in_answers),
+            Ok(proposed) => (Due::Outcome { proposed, topic, errors_in_answers, call }, false),
         }
     }
 
@@ -184,24 +186,24 @@ impl Service {
         Ok(Proposed { pending: pending.map_err(|refused| self.produce_error(refused, topic))?, target, bytes })
     }
 
-    async fn answer(&self, due: Due) -> Answer {
+    async fn respond(&self, due: Due) -> Answer {
         match due {
-            Due::Answer(answer) => answer,
-            Due::Outcome { proposed, topic, in_answer, call } => match proposed.pending.outcome().await {
+            Due::Answer(response) => response,
+            Due::Outcome { proposed, topic, errors_in_answers, call } => match proposed.pending.outcome().await {
                 Ok(produced) => {
                     call.end(None::<&ApiError>);
                     Ok(self.appended(produced, &proposed.target, proposed.bytes))
                 }
-                Err(failed) => failure(self.produce_error(failed, &topic), in_answer, call),
+                Err(failed) => failure(self.produce_error(failed, &topic), errors_in_answers, call),
             },
         }
     }
 }
 
-/// Ends the call, and returns its answer.
-fn failure(error: ApiError, in_answer: bool, call: Call) -> Answer {
+/// Ends the call, and returns its response.
+fn failure(error: ApiError, errors_in_answers: bool, call: Call) -> Answer {
     call.end(Some(&error));
-    if in_answer {
+    if errors_in_answers {
         Ok(ProduceResponse { error: Some(error.to_stream_error()), ..ProduceResponse::default() })
     } else {
         Err(error.into())

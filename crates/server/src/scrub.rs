@@ -14,20 +14,20 @@ use tokio_stream::wrappers::ReceiverStream;
 /// The stream ends when the scrub is done, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
-/// If the caller may not administrate the cluster.
+/// If the caller may not administer the cluster.
 pub fn scrub(
     service: Service,
     ScrubRequest {}: ScrubRequest,
 ) -> Result<impl Stream<Item = Result<ScrubResponse, ApiError>>, ApiError> {
     let node = service.open_cluster()?.clone();
-    let (answers, receiver) = mpsc::channel(1);
+    let (responses, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
         let report = |seen| {
             // A client that reads slowly misses this message and gets a later one.
-            let _ = answers.try_send(Ok(shown(seen)));
+            let _ = responses.try_send(Ok(shown(seen)));
         };
         let done = seedlog_runtime::select! {
-            () = answers.closed() => return,
+            () = responses.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
             scrubbed = node.scrub(report) => match scrubbed {
                 Ok((seen, mut lost)) => {
@@ -39,7 +39,7 @@ pub fn scrub(
             why = service.monitor().disk_stalled() => Err(ApiError::NotReady { what: why.to_string() }),
         };
         // The client may be gone.
-        let _ = answers.send(done).await;
+        let _ = responses.send(done).await;
     }));
     Ok(ReceiverStream::new(receiver))
 }

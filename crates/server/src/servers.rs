@@ -22,6 +22,7 @@ impl Service {
         if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
             tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
         }
+
         let status = self.monitor().status();
         let gossip = self.gossip_servers();
         let why_not_ready = self.monitor().why_not_ready();
@@ -44,6 +45,7 @@ impl Service {
             }
             server.gossip = gossip.iter().find(|known| known.id == server.id).and_then(|known| known.gossip.clone());
         }
+
         let is_listed = |known: &Server| servers.iter().any(|server| server.id == known.id);
         let mut non_members: Vec<Server> = gossip.into_iter().filter(|known| !is_listed(known)).collect();
         if let Some(Unready::Removed { node_id }) = why_not_ready
@@ -52,6 +54,7 @@ impl Service {
             // The node may not have received the entry that removed it.
             non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
         }
+
         if let Some(addrs) = self.addrs_outside() {
             for server in servers.iter_mut().chain(&mut non_members) {
                 server.rpc_addr = addrs.of(&server.name).unwrap_or_default();
@@ -88,7 +91,7 @@ pub fn shown_cluster_id(cluster_id: u128) -> String {
 pub fn parse_id(id: &str) -> Result<u64, ApiError> {
     let digits = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     let node_id = u64::from_str_radix(id, 16).ok().filter(|_| digits);
-    // The answer does not repeat a very long text.
+    // The response does not repeat a very long text.
     match node_id.ok_or_else(|| ApiError::BadServerId { id: id.chars().take(64).collect() })? {
         // No node has the id 0: between peers it means "none".
         0 => Err(ApiError::UnknownServer { id: id.to_owned() }),
@@ -125,10 +128,12 @@ fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
         }
     };
     let members = status.members.iter().map(|member| {
-        let role = match member.voter && !member.is_being_promoted {
-            _ if status.leader_id == Some(member.node_id) => Role::Leader,
-            true => Role::Voter,
-            false => Role::Learner,
+        let role = if status.leader_id == Some(member.node_id) {
+            Role::Leader
+        } else if member.voter && !member.is_being_promoted {
+            Role::Voter
+        } else {
+            Role::Learner
         };
         let server = listed(member.node_id, &member.name, &member.rpc_addr, role);
         Server { matched_index: member.matched_index, feature_level: member.level.0, ..server }

@@ -63,7 +63,7 @@ struct Shared {
     kafka_partitions: u32,
     round_robin: RoundRobin,
     redirects: AtomicUsize,
-    was_without_room: AtomicBool,
+    was_disk_full: AtomicBool,
     calls: Arc<Calls>,
     traffic: Arc<Traffic>,
     decoder: Decoder,
@@ -105,7 +105,7 @@ impl Service {
             kafka_partitions: 1,
             round_robin: RoundRobin::default(),
             redirects: AtomicUsize::new(0),
-            was_without_room: AtomicBool::new(false),
+            was_disk_full: AtomicBool::new(false),
             calls,
             traffic: Arc::default(),
             decoder: Decoder::default(),
@@ -158,7 +158,7 @@ impl Service {
     /// The same API for a caller that may name the cluster that it expects.
     pub(crate) fn expecting(self, cluster: Option<&str>) -> Service {
         let other = cluster.filter(|id| u128::from_str_radix(id, 16) != Ok(self.cluster_id()));
-        // The answer does not repeat a very long text.
+        // The response does not repeat a very long text.
         Service { other_cluster: other.map(|id| format!("{id:.64}").into()).or(self.other_cluster), ..self }
     }
 
@@ -177,7 +177,7 @@ impl Service {
         self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_grpc(&self.caller))
     }
 
-    /// As [`Service::addrs_outside`], for a client of Kafka.
+    /// As [`Service::addrs_outside`], for a Kafka client.
     pub(crate) fn kafka_addrs_outside(&self) -> Option<&ClientAddrs> {
         self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_kafka(&self.caller))
     }
@@ -254,7 +254,7 @@ impl Service {
         &self.shared.stopping
     }
 
-    /// What this node has answered since its start.
+    /// The calls that this node has handled since it started.
     pub(crate) fn calls(&self) -> &Arc<Calls> {
         &self.shared.calls
     }
@@ -303,15 +303,15 @@ impl Service {
         (self.shared.gossip)()
     }
 
-    /// Whether the disk had space until now, so that a full disk is logged once.
-    pub(crate) fn is_first_without_room(&self) -> bool {
-        !self.shared.was_without_room.swap(true, Ordering::Relaxed)
+    /// Returns whether the disk had space until now, so that a full disk is logged once.
+    pub(crate) fn note_disk_is_full(&self) -> bool {
+        !self.shared.was_disk_full.swap(true, Ordering::Relaxed)
     }
 
-    /// Records were accepted.
-    pub(crate) fn has_room(&self) {
-        let was_without = &self.shared.was_without_room;
-        if was_without.load(Ordering::Relaxed) && was_without.swap(false, Ordering::Relaxed) {
+    /// Call this when records were accepted. Logs the recovery from a full disk once.
+    pub(crate) fn note_disk_has_space(&self) {
+        let was_full = &self.shared.was_disk_full;
+        if was_full.load(Ordering::Relaxed) && was_full.swap(false, Ordering::Relaxed) {
             tracing::info!("the disk has space again, and new records are accepted");
         }
     }

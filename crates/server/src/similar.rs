@@ -15,7 +15,8 @@ pub fn similar<'a>(given: &'a str, names: &'a [impl AsRef<str>]) -> impl Iterato
 /// this takes linear time, so that a caller with long names cannot keep the node busy.
 fn differs_by_at_most(one: &[u8], other: &[u8], errors: usize) -> bool {
     let equal = one.iter().zip(other).take_while(|(a, b)| a.eq_ignore_ascii_case(b)).count();
-    let (one, other) = (&one[equal..], &other[equal..]);
+    let one = &one[equal..];
+    let other = &other[equal..];
     if errors == 0 || one.is_empty() || other.is_empty() {
         return one.len().max(other.len()) <= errors;
     }

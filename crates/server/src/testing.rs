@@ -23,6 +23,7 @@ pub async fn serving_from(disk: &SimDisk) -> Service {
     let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     node.default_partition().produce(vec!["a record".into()]).await.unwrap();
-    let (rpc_addr, stopping) = ("127.0.0.1:8400".to_owned(), Stopping::default());
+    let rpc_addr = "127.0.0.1:8400".to_owned();
+    let stopping = Stopping::default();
     Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
 }

@@ -23,7 +23,9 @@ impl Service {
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
-        let created = self.open(Action::Admin, &request.topic)?.create(change(self, request.settings)?).await?;
+        let opened = self.open(Action::Admin, &request.topic)?;
+        let settings = change(self, request.settings)?;
+        let created = opened.create(settings).await?;
         Ok(CreateTopicResponse { topic: Some(shown(created)) })
     }
 
@@ -44,8 +46,8 @@ impl Service {
             topics.push(topic);
         }
 
-        let (segments, (relocated_bytes, _)) =
-            (u32::try_from(disk.segments).unwrap_or(u32::MAX), self.monitor().relocated());
+        let segments = u32::try_from(disk.segments).unwrap_or(u32::MAX);
+        let (relocated_bytes, _) = self.monitor().relocated();
         Ok(ListTopicsResponse {
             topics,
             segments,
@@ -66,6 +68,7 @@ impl Service {
             None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
             _ => opened.confirmed(topic_id).await?,
         };
+
         // Read first, so that the offsets below include the producer's records.
         let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
         let info = topic.info().ok_or_else(|| opened.deleted())?;
@@ -76,6 +79,7 @@ impl Service {
         }
         let positions =
             positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
+
         let limits = self.limits().of_topic(info.settings.write_limits());
         Ok(DescribeTopicResponse {
             configs: self.describe_configs(&info.settings),
@@ -91,10 +95,8 @@ impl Service {
     /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
     pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
         let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
-        let set = topic
-            .set(change(self, request.change)?)
-            .await
-            .map_err(|error| self.produce_error(error, &request.topic))?;
+        let change = change(self, request.change)?;
+        let set = topic.set(change).await.map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(SetTopicResponse { topic: Some(shown(set)) })
     }
 
@@ -161,9 +163,12 @@ fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::
     } = given.unwrap_or_default();
     let mut change =
         seedlog_log::TopicChange { partitions, fencing_token, token_required, mirror_of, ..Default::default() };
-    let mut add = |key: ConfigKey, config| match change.configs.insert(key, service.check_config(key, config)?) {
-        Some(_) => Err(ApiError::InvalidConfig { what: format!("{} is given twice", key.definition().name) }),
-        None => Ok(()),
+    let mut add = |key: ConfigKey, config| {
+        let checked = service.check_config(key, config)?;
+        if change.configs.insert(key, checked).is_some() {
+            return Err(ApiError::InvalidConfig { what: format!("{} is given twice", key.definition().name) });
+        }
+        Ok(())
     };
 
     for (key, limit) in [(ConfigKey::RetentionBytes, bytes_max), (ConfigKey::RetentionMs, age_ms_max)] {

@@ -108,7 +108,9 @@ mod tests {
     fn the_slowest_tail_counts_and_closed_ones_do_not() {
         let traffic = Arc::new(Traffic::default());
         assert_eq!(traffic.tails(), (0, [].into()));
-        let (slow, fast, new) = (traffic.begin_tail(1), traffic.begin_tail(1), traffic.begin_tail(2));
+        let slow = traffic.begin_tail(1);
+        let fast = traffic.begin_tail(1);
+        let new = traffic.begin_tail(2);
         slow.is_at(10);
         fast.is_at(100);
         assert_eq!(traffic.tails(), (3, [(1, 10), (2, UNKNOWN)].into()));

@@ -68,7 +68,7 @@ impl ValidBatch {
             return Err(ApiError::RecordTooLarge { index: largest_index, bytes: largest_bytes, max });
         }
 
-        // The fold checks this limit too. Refusing the batch here keeps it off the disks.
+        // The state machine checks this limit too. Refusing the batch here keeps it off the disks.
         let bytes = self.batch.bytes().len();
         if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max) {
             return Err(ApiError::BatchTooLarge { bytes, max });

@@ -85,11 +85,12 @@ fn unread(
     Some(finding("GROUP_MISSED_RECORDS", Certainty::Possible, what, advice))
 }
 
-/// Kafka's clients may commit any offset.
+/// Kafka clients may commit any offset.
 fn ahead(name: &str, group: &Group, topics: &Topics) -> Option<Finding> {
     let mut offsets = group.offsets.iter().filter_map(|(id, it)| Some((topics.partition(*id)?, it.offset)));
     let (partition, offset) = offsets.find(|(partition, offset)| *offset > partition.next_offset.cast_signed())?;
-    let (topic, end) = (&topics.get(partition.topic)?.name, partition.next_offset);
+    let topic = &topics.get(partition.topic)?.name;
+    let end = partition.next_offset;
     let what =
         format!("the group {name:?} has committed offset {offset} for a partition of {topic:?} that ends at {end}");
     let advice = "the group may skip the records up to this offset: stop its members, and run `seedlog group seek`";

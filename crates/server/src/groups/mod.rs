@@ -16,7 +16,7 @@ use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     CommitOffsetsRequest, CommitOffsetsResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
-    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, Group, ListGroupsRequest, ListGroupsResponse,
+    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, ListGroupsRequest, ListGroupsResponse,
     PartitionOffset, TopicOffsets,
 };
 use seedlog_auth::Action;
@@ -31,8 +31,12 @@ impl Service {
         self.open_group(&[Action::Consume], &request.group)?;
         let named = match &request.topic {
             Some(name) => Some(self.open(Action::Consume, name)?.confirmed(request.topic_id).await?),
-            None => self.confirm().await.map(|()| None)?,
+            None => {
+                self.confirm().await?;
+                None
+            }
         };
+
         let (groups, topics) = self.monitor().groups();
         let group = groups.get(&request.group);
         let partitions: Vec<PartitionId> = match named {
@@ -54,6 +58,7 @@ impl Service {
         // An empty element has two bytes in the request, and the call may wait for the leader with all of them.
         let elements = topics.capacity() + topics.iter().map(|topic| topic.partitions.capacity()).sum::<usize>();
         let _charge = self.caller().account.charge(elements * size_of::<TopicOffsets>());
+
         let by = match (member_id.len(), mirror) {
             (0, false) => Committer::NonMember,
             (0, true) => Committer::Mirror,
@@ -63,7 +68,10 @@ impl Service {
                 return Err(malformed(what));
             }
         };
-        let (mut offsets, mut is_confirmed, mut names) = (BTreeMap::new(), false, Vec::new());
+
+        let mut offsets = BTreeMap::new();
+        let mut is_confirmed = false;
+        let mut names = Vec::new();
         for TopicOffsets { topic: name, topic_id, partitions } in topics {
             let opened = self.open(Action::Consume, &name)?;
             // With the id, this node's own state shows that the offsets are valid.
@@ -72,8 +80,13 @@ impl Service {
             });
             let topic = match local {
                 Some(topic) => topic,
-                None => (opened.confirmed(topic_id).await?, is_confirmed = true).0,
+                None => {
+                    let confirmed = opened.confirmed(topic_id).await?;
+                    is_confirmed = true;
+                    confirmed
+                }
             };
+
             for given in partitions {
                 let id = check(&opened, &topic, &given)?;
                 let committed =
@@ -88,12 +101,14 @@ impl Service {
         if offsets.is_empty() {
             return Err(malformed("the commit has no offset"));
         }
-        group.commit(by, offsets).await.map(|()| CommitOffsetsResponse {}).map_err(|error| match error {
-            ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored) => {
-                self.produce_error(error, &format!("{:.500}", names.join(" or ")))
+
+        match group.commit(by, offsets).await {
+            Ok(()) => Ok(CommitOffsetsResponse {}),
+            Err(error @ ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored)) => {
+                Err(self.produce_error(error, &format!("{:.500}", names.join(" or "))))
             }
-            error => self.produce_error(error, &name),
-        })
+            Err(error) => Err(self.produce_error(error, &name)),
+        }
     }
 
     /// # Errors
@@ -102,7 +117,8 @@ impl Service {
         self.confirm().await?;
         let _turn = self.turn_for_all_offsets().await;
         let (groups, topics) = self.monitor().groups();
-        let (mut list, mut bytes) = (ListGroupsResponse::default(), 0);
+        let mut list = ListGroupsResponse::default();
+        let mut bytes = 0;
         for (name, group) in groups.iter().filter(|(name, _)| *name > &*request.after && self.may_see_group(name)) {
             list.has_more = bytes > LIST_BYTES;
             if list.has_more {
@@ -125,10 +141,11 @@ impl Service {
         let waits = opened.waits_for_joins().await;
         let _turn = self.turn_for_all_offsets().await;
         let (groups, topics) = self.monitor().groups();
-        let group =
-            groups.get(&name).map(|group| shown::group(&name, group, &topics, true, |topic| self.may_see(topic)));
-        let group = group.map(|group| Group { is_rebalancing: group.is_rebalancing || waits, ..group });
-        Ok(DescribeGroupResponse { group: Some(group.ok_or(ApiError::UnknownGroup { name })?) })
+        let Some(stored) = groups.get(&name) else { return Err(ApiError::UnknownGroup { name }) };
+
+        let mut group = shown::group(&name, stored, &topics, true, |topic| self.may_see(topic));
+        group.is_rebalancing |= waits;
+        Ok(DescribeGroupResponse { group: Some(group) })
     }
 
     /// # Errors

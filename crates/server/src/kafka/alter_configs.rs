@@ -35,21 +35,28 @@ async fn alter(handler: &Handler, request: IncrementalAlterConfigsRequest, base:
     let duplicates = Duplicates::among(request.resources.iter().map(|it| (it.resource.kind, &it.resource.name)));
     let mut response = AlterConfigsResponse::default();
     for ByResource { resource, configs } in &request.resources {
-        let altered = async {
-            duplicates.check((resource.kind, &resource.name), "resource")?;
-            if resource.kind != Resource::TOPIC || resource.name.is_empty() {
-                let what = "only the settings of a named topic can change: a node has its settings from its flags";
-                return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
-            }
-            topics::set(handler, &resource.name, request.validate_only, |_| {
-                topic_change(handler, base.clone(), configs)
-            })
-            .await
+        let altered = match duplicates.check((resource.kind, &resource.name), "resource") {
+            Ok(()) => alter_one(handler, resource, configs, &base, request.validate_only).await,
+            Err(duplicate) => Err(duplicate),
         };
-        let error = altered.await.err().map(KafkaError::of_controller);
+        let error = altered.err().map(KafkaError::of_controller);
         response.resources.push(result(handler, resource.clone(), error));
     }
     response
+}
+
+async fn alter_one(
+    handler: &Handler,
+    resource: &Resource,
+    configs: &[ConfigChange],
+    base: &TopicChange,
+    validate_only: bool,
+) -> Result<(), KafkaError> {
+    if resource.kind != Resource::TOPIC || resource.name.is_empty() {
+        let what = "only the settings of a named topic can change: a node has its settings from its flags";
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+    }
+    topics::set(handler, &resource.name, validate_only, |_| topic_change(handler, base.clone(), configs)).await
 }
 
 fn topic_change(

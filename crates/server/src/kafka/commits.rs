@@ -11,13 +11,15 @@ use seedlog_kafka::messages::{
     OffsetFetchResponse, OffsetToCommit,
 };
 use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX};
+use seedlog_raft::ProduceError;
 use std::collections::BTreeMap;
 
 /// The log takes the offsets of all valid partitions together, or none.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
     let group = handler.open_group(&[Action::Consume], &name).await;
-    let (mut offsets, mut response) = (BTreeMap::new(), OffsetCommitResponse::default());
+    let mut offsets = BTreeMap::new();
+    let mut response = OffsetCommitResponse::default();
     for ByTopic { name, partitions: given } in topics {
         let mut partitions = Vec::new();
         for given in given {
@@ -26,12 +28,16 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
                 Ok(_) => handler.partition(Some(Action::Consume), &name, given.partition).await,
                 Err(refused) => Err(refused.clone()),
             };
-            let inserted = target.and_then(|target| Ok(offsets.insert(target.partition.id(), Some(to_store(&given)?))));
-            let error = inserted.map_or_else(|error| handler.code(error.of_coordinator()), |_| ErrorCode::NONE);
+            let accepted = target.and_then(|target| {
+                offsets.insert(target.partition.id(), Some(to_store(&given)?));
+                Ok(())
+            });
+            let error = handler.coordinator_code(accepted);
             partitions.push(CommitResult { partition: given.partition, error });
         }
         response.topics.push(ByTopic { name, partitions });
     }
+
     let by = match u32::try_from(generation) {
         Err(_) if id.is_empty() => Committer::NonMember,
         _ => Committer::Member { generation: generation.cast_unsigned(), id, instance_id },
@@ -40,21 +46,29 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
     {
-        let mut error = KafkaError::of_group(&handler.service, error, &name)
-            .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
-            .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
-        if handler.service.monitor().groups().0.get(&name).is_none() {
-            error = error.replacing(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+        let code = handler.code(commit_error(handler, error, &name));
+        for result in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            if result.error == ErrorCode::NONE {
+                result.error = code;
+            }
         }
-        if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
-            // The response has no message.
-            tracing::warn!("refused a commit: {}", error.cause);
-        }
-        let error = handler.code(error);
-        let proposed = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        proposed.filter(|result| result.error == ErrorCode::NONE).for_each(|result| result.error = error);
     }
     response
+}
+
+fn commit_error(handler: &Handler, error: ProduceError, group: &str) -> KafkaError {
+    let mut error = KafkaError::of_group(&handler.service, error, group)
+        .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
+        .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+    let (groups, _) = handler.service.monitor().groups();
+    if groups.get(group).is_none() {
+        error = error.replacing(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+    }
+    if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
+        // The response has no message.
+        tracing::warn!("refused a commit: {}", error.cause);
+    }
+    error
 }
 
 fn to_store(given: &OffsetToCommit) -> Result<Committed, KafkaError> {
@@ -68,20 +82,24 @@ fn to_store(given: &OffsetToCommit) -> Result<Committed, KafkaError> {
 
 /// The leader confirms each request, so that a new owner of a partition sees the last commit of the old one.
 pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let opened = async {
-        handler.open_group(&[Action::Consume], &request.group).await?;
-        handler.confirm().await
+    let confirmed = match handler.open_group(&[Action::Consume], &request.group).await {
+        Ok(_) => handler.confirm().await,
+        Err(refused) => Err(refused),
     };
-    let error = opened.await.map_or_else(|error| handler.code(error.of_coordinator()), |()| ErrorCode::NONE);
+    let error = handler.coordinator_code(confirmed);
+
     let asked = match request.topics {
         None if error == ErrorCode::NONE => {
             let all = all_partitions(handler, &request.group);
             // The request has no elements that were counted for these topics.
-            handler.count(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum()).await;
+            handler
+                .charge_memory(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum())
+                .await;
             all
         }
         asked => asked.unwrap_or_default(),
     };
+
     let mut response = OffsetFetchResponse { error, ..OffsetFetchResponse::default() };
     for ByTopic { name, partitions: numbers } in asked {
         let mut partitions = Vec::new();
@@ -90,7 +108,7 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
                 ErrorCode::NONE => offset(handler, &request.group, &name, partition).await,
                 error => CommittedOffset { error, ..CommittedOffset::default() },
             };
-            handler.count(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
+            handler.charge_memory(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
             partitions.push(CommittedOffset { partition, metadata: Some(found.metadata.unwrap_or_default()), ..found });
         }
         response.topics.push(ByTopic { name, partitions });
@@ -110,13 +128,14 @@ fn all_partitions(handler: &Handler, group: &str) -> Vec<ByTopic<i32>> {
 async fn offset(handler: &Handler, group: &str, topic: &str, number: i32) -> CommittedOffset {
     let id = match handler.partition(Some(Action::Consume), topic, number).await {
         Ok(target) => target.partition.id(),
-        // Kafka answers that nothing is committed.
+        // Kafka reports that nothing is committed.
         Err(error) if error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => return CommittedOffset::default(),
         Err(error) => return CommittedOffset { error: handler.code(error), ..CommittedOffset::default() },
     };
     let (groups, _) = handler.service.monitor().groups();
-    groups.get(group).and_then(|group| group.offsets.get(&id)).map_or_else(CommittedOffset::default, |committed| {
-        let (offset, metadata) = (committed.offset, Some(committed.metadata.to_string()));
-        CommittedOffset { offset, metadata, ..CommittedOffset::default() }
-    })
+    let Some(committed) = groups.get(group).and_then(|group| group.offsets.get(&id)) else {
+        return CommittedOffset::default();
+    };
+    let metadata = Some(committed.metadata.to_string());
+    CommittedOffset { offset: committed.offset, metadata, ..CommittedOffset::default() }
 }

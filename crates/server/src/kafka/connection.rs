@@ -1,7 +1,7 @@
 //! Reads the requests of one connection, and passes each to its handler.
 //!
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
-//! have their responses. Bytes that are no request end the connection, because the protocol has no response for them.
+//! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
 use super::fetch::Fetches;
 use super::frame::Frame;
@@ -26,7 +26,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A socket that is closed with unread bytes drops its unsent ones. So the node reads on for this time.
+/// A socket that is closed with unread bytes drops its unsent ones. So the node keeps reading for this time.
 const LINGER_MAX: Duration = Duration::from_secs(1);
 
 pub fn server(service: Service) -> Kafka {
@@ -43,8 +43,12 @@ async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> 
         software: Software::default(),
     };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
-    let _ = clock::timeout(LINGER_MAX, async { while reader.read(4 << 10).await.is_ok() {} }).await;
+    let _ = clock::timeout(LINGER_MAX, discard_input(&mut reader)).await;
     read.and(sent)
+}
+
+async fn discard_input(reader: &mut ByteReader) {
+    while reader.read(4 << 10).await.is_ok() {}
 }
 
 struct Connection {
@@ -57,7 +61,8 @@ struct Connection {
 
 impl Connection {
     async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
-        let (service, closing) = (self.service.clone(), self.writes.closing());
+        let service = self.service.clone();
+        let closing = self.writes.closing();
         let succession = Succession::default();
         // A client takes a closed connection as the reason to ask another node.
         let mut ended = pin!(async {
@@ -68,6 +73,7 @@ impl Connection {
                 () = succession.ended(&service) => {}
             }
         });
+
         loop {
             let frame = select! {
                 () = &mut ended => return Ok(()),
@@ -97,11 +103,13 @@ impl Connection {
             succession.note(service);
         }
 
+        // Waits for all earlier responses, decodes the request, runs its handler, and encodes the response.
         macro_rules! respond {
             (|$handler:ident, $request:pat_param| $response:expr) => {{
                 responses.drained().await?;
                 let mut handler = Handler::begin(service, api, version);
-                let (($request, _charge), $handler) = (frame.message(service).await?, &mut handler);
+                let ($request, _charge) = frame.message(service).await?;
+                let $handler = &mut handler;
                 let response = Response::new(api, &$response, version, correlation_id, account);
                 handler.end();
                 response
@@ -110,9 +118,11 @@ impl Connection {
                 respond!(|handler, request| Box::pin($handle(handler, request)).await)
             };
         }
+
         let response = match api {
             Api::Produce => {
-                return writes.produce(Handler::begin(service, api, version), frame, responses, succession).await;
+                let handler = Handler::begin(service, api, version);
+                return writes.produce(handler, frame, responses, succession).await;
             }
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| metadata::sasl_handshake(handler, request)),

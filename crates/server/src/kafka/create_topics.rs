@@ -21,15 +21,15 @@ pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> Crea
     let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));
     let mut response = CreateTopicsResponse::default();
     for topic in distinct(&request.topics, |topic| &topic.name) {
-        let created = async {
-            duplicates.check(&topic.name, "topic")?;
-            create_one(handler, topic, request.validate_only).await
+        let created = match duplicates.check(&topic.name, "topic") {
+            Ok(()) => create_one(handler, topic, request.validate_only).await,
+            Err(duplicate) => Err(duplicate),
         };
-        let result = created.await.unwrap_or_else(|error| {
+        let result = created.unwrap_or_else(|error| {
             let (error, error_message) = handler.report(Some(error.of_controller()));
             CreatedTopic { name: topic.name.clone(), error, error_message, ..CreatedTopic::default() }
         });
-        handler.count(result.configs.as_ref().map_or(0, Vec::len) * CONFIG_BYTES).await;
+        handler.charge_memory(result.configs.as_ref().map_or(0, Vec::len) * CONFIG_BYTES).await;
         response.topics.push(result);
     }
     response
@@ -96,11 +96,11 @@ pub async fn create_partitions(handler: &Handler, request: CreatePartitionsReque
             check_unassigned(assignments.as_deref().unwrap_or_default())?;
             growth(topic.partitions(), *count)
         };
-        let grown = async {
-            duplicates.check(name, "topic")?;
-            topics::set(handler, name, request.validate_only, change).await
+        let grown = match duplicates.check(name, "topic") {
+            Ok(()) => topics::set(handler, name, request.validate_only, change).await,
+            Err(duplicate) => Err(duplicate),
         };
-        let (error, error_message) = handler.report(grown.await.err().map(KafkaError::of_controller));
+        let (error, error_message) = handler.report(grown.err().map(KafkaError::of_controller));
         response.topics.push(TopicResult { name: name.clone(), error, error_message });
     }
     response

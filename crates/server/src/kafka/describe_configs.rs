@@ -40,7 +40,7 @@ pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) ->
             }
             parts += 1 + described.synonyms.len() + usize::from(described.documentation.is_some());
         }
-        handler.count(parts * CONFIG_BYTES).await;
+        handler.charge_memory(parts * CONFIG_BYTES).await;
         yield_now().await;
         response.resources.push(DescribedResource { result, configs });
     }

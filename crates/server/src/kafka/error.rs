@@ -75,7 +75,7 @@ impl KafkaError {
 }
 
 impl Failed for KafkaError {
-    /// The reason of an error that only Kafka's protocol has is the name of its code.
+    /// The reason of an error that only the Kafka protocol has is the name of its code.
     fn code_and_reason(&self) -> (tonic::Code, Cow<'static, str>) {
         let (code, reason) = self.cause.code_and_reason();
         (code, if matches!(self.cause, ApiError::Malformed { .. }) { self.code.name().into() } else { reason })

@@ -80,7 +80,7 @@ pub async fn fetch(
     let wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0).min(handler.service.limits().wait_ms_max);
     let deadline = clock::now() + Duration::from_millis(wait_ms.into());
     let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-    handler.count(count * WAIT_BYTES).await;
+    handler.charge_memory(count * WAIT_BYTES).await;
     let mut cursors = Vec::with_capacity(count);
     let leadership = succession.check(&handler.service);
     for topic in &request.topics {
@@ -223,7 +223,8 @@ impl Cursor {
             return Err(ApiError::TopicDeleted { name: name.to_owned() }.into());
         }
 
-        let (next, room) = (asked.offset.cast_unsigned(), bytes(asked.max_bytes));
+        let next = asked.offset.cast_unsigned();
+        let room = bytes(asked.max_bytes);
         let cursor =
             Cursor { name: name.to_owned(), partition, next, room, batches: Batches::default(), redirect: None };
         match cursor.range(handler)? {
@@ -239,29 +240,32 @@ impl Cursor {
     /// Adds the next batches. Returns whether a limit has left records unread. The first batch of a response is
     /// complete even beyond the limits, so that each reader makes progress.
     async fn read(&mut self, handler: &mut Handler, size: &mut Size) -> Result<bool, KafkaError> {
-        let (end, room) = (self.range(handler)?.1, self.room.min(size.max.saturating_sub(size.bytes)));
+        let end = self.range(handler)?.1;
+        let room = self.room.min(size.max.saturating_sub(size.bytes));
         if self.next >= end || self.redirect.is_some() || (room == 0 && size.bytes > 0) {
             return Ok(self.next < end);
         }
         // The access control list may have changed during the wait.
         handler.open(Some(Action::Consume), &self.name).await?;
         let records_max = if buggify!("few_records") { 1 } else { READ_RECORDS_MAX };
-        handler.count(0).await;
+        handler.charge_memory(0).await;
         let read = self.partition.read(self.next, records_max, room.max(1)).await;
         let read = read.map_err(|error| handler.service.read_error(error, &self.name))?;
         // The encoded response is a second copy, and a batch with its append time a third one.
         let shows_append_time = self.partition.shows_append_time();
         let memory: usize = read.iter().map(|stored| stored.batch.bytes().len() + BATCH_BYTES).sum();
-        handler.count(memory * (2 + usize::from(shows_append_time))).await;
+        handler.charge_memory(memory * (2 + usize::from(shows_append_time))).await;
         for stored in read {
-            let (length, next) = (stored.batch.bytes().len(), stored.next_offset());
+            let length = stored.batch.bytes().len();
+            let next = stored.next_offset();
             if size.bytes > 0 && size.bytes + length > size.max {
                 // Further partitions would probably be read for nothing.
                 size.max = 0;
                 break;
             }
             handler.service.traffic().consumed.add(next - self.next, (length - HEADER_BYTES) as u64);
-            (self.next, self.room) = (next, self.room.saturating_sub(length));
+            self.next = next;
+            self.room = self.room.saturating_sub(length);
             size.bytes += length;
             let StoredBatch { first_offset, append_time_ms, batch, .. } = stored;
             let batch = if shows_append_time { batch.with_append_time(append_time_ms.cast_signed()) } else { batch };

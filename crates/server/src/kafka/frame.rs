@@ -129,23 +129,27 @@ impl<'a> Frame<'a> {
 
     pub async fn skip(&mut self, mut length: usize) -> io::Result<()> {
         while length > 0 {
-            length -= self.bytes(length.min(RESERVED_FROM_BYTES)).await?.len();
+            let skipped = self.bytes(length.min(RESERVED_FROM_BYTES)).await?;
+            length -= skipped.len();
         }
         Ok(())
     }
 
     /// Reads all that follows the header. The charge counts the memory of the result.
     pub async fn message<M: Wire>(&mut self, service: &Service) -> io::Result<(M, Charge)> {
-        let (length, account) = (self.left, &service.caller().account);
-        let has_no_rights = length >= RESERVED_FROM_BYTES && service.open_status().is_err();
-        let max = if has_no_rights { RESERVED_FROM_BYTES - 1 } else { MESSAGE_BYTES_MAX };
+        let length = self.left;
+        let account = &service.caller().account;
+        let is_unauthorized = length >= RESERVED_FROM_BYTES && service.open_status().is_err();
+        let max = if is_unauthorized { RESERVED_FROM_BYTES - 1 } else { MESSAGE_BYTES_MAX };
         if length > max {
             return Err(invalid(format!("the request has {length} bytes, the limit for this client is {max}")));
         }
+
         let _reservation = reserve(service, length).await.map_err(io::Error::other)?;
         let bytes = self.bytes(length).await?;
         let mut decoder = Decoder::of_request(&bytes, self.version).with_limit(elements_max());
         let message = M::decode_tagged(&mut decoder).map_err(invalid)?;
+
         // The response repeats the names of the request.
         let charge = account.charge(2 * length + decoder.elements() * ELEMENT_BYTES);
         if account.is_closed() { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok((message, charge)) }

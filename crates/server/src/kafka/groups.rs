@@ -1,4 +1,5 @@
-//! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a new member shows only when all members have joined.
+//! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a new member shows only when all members have
+//! joined.
 
 use super::duplicates::distinct;
 use super::error::KafkaError;
@@ -28,29 +29,31 @@ const NOT_FOUND_FROM_VERSION: i16 = 6;
 /// Admin clients ask each broker, and some of them do not remove repeats. So only the coordinator lists the groups.
 pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGroupsResponse {
     let service = &handler.service.clone();
-    match handler.confirm().await {
-        Err(error) if error.code.is_retriable() => {
-            let error = handler.code(error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE));
-            ListGroupsResponse { error, ..ListGroupsResponse::default() }
-        }
-        _ if !super::brokers::is_coordinator(service) => ListGroupsResponse::default(),
-        _ => {
-            let (groups, _) = service.monitor().groups();
-            let bytes = groups.iter().map(|(name, group)| name.len() + group.generation().protocol_type.len());
-            handler.count(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 2).sum()).await;
-            let states = Filter::new(&request.states);
-            let has_type = Filter::new(&request.group_types).matches(GROUP_TYPE);
-            let visible = groups.iter().filter(|(name, _)| has_type && service.may_see_group(name));
-            let listed = visible.map(|(name, group)| ListedGroup {
-                name: name.to_owned(),
-                protocol_type: group.generation().protocol_type.clone(),
-                state: state(service, name, group.generation()).to_owned(),
-                group_type: GROUP_TYPE.to_owned(),
-            });
-            let listed = listed.filter(|group| states.matches(&group.state));
-            ListGroupsResponse { groups: listed.collect(), ..ListGroupsResponse::default() }
-        }
+    if let Err(error) = handler.confirm().await
+        && error.code.is_retriable()
+    {
+        let error = handler.code(error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+        return ListGroupsResponse { error, ..ListGroupsResponse::default() };
     }
+    if !super::brokers::is_coordinator(service) {
+        return ListGroupsResponse::default();
+    }
+
+    let (groups, _) = service.monitor().groups();
+    let bytes = groups.iter().map(|(name, group)| name.len() + group.generation().protocol_type.len());
+    handler.charge_memory(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 2).sum()).await;
+
+    let states = Filter::new(&request.states);
+    let has_type = Filter::new(&request.group_types).matches(GROUP_TYPE);
+    let visible = groups.iter().filter(|(name, _)| has_type && service.may_see_group(name));
+    let listed = visible.map(|(name, group)| ListedGroup {
+        name: name.to_owned(),
+        protocol_type: group.generation().protocol_type.clone(),
+        state: state(service, name, group.generation()).to_owned(),
+        group_type: GROUP_TYPE.to_owned(),
+    });
+    let listed = listed.filter(|group| states.matches(&group.state));
+    ListGroupsResponse { groups: listed.collect(), ..ListGroupsResponse::default() }
 }
 
 /// A set of words in any case. The empty set matches all words.
@@ -71,7 +74,7 @@ pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> 
     for name in request.groups {
         let mut group = match generation(handler, &name).await {
             Ok(Some(generation)) => {
-                handler.count(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
+                handler.charge_memory(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
                 described(&generation, state(&handler.service, &name, &generation))
             }
             Ok(None) => missing(handler, &name),
@@ -99,12 +102,16 @@ pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Gene
 }
 
 fn state(service: &Service, name: &str, generation: &Generation) -> &'static str {
-    match generation.is_assigned {
-        _ if service.monitor().waits_for_joins(name) => PREPARING,
-        _ if generation.members.is_empty() => "Empty",
-        _ if generation.has_lost_members() => PREPARING,
-        true => STABLE,
-        false => "CompletingRebalance",
+    if service.monitor().waits_for_joins(name) {
+        PREPARING
+    } else if generation.members.is_empty() {
+        "Empty"
+    } else if generation.has_lost_members() {
+        PREPARING
+    } else if generation.is_assigned {
+        STABLE
+    } else {
+        "CompletingRebalance"
     }
 }
 
@@ -132,13 +139,14 @@ fn described(generation: &Generation, state: &str) -> DescribedGroup {
 pub async fn delete(handler: &Handler, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();
     for name in distinct(&request.groups, |name| name).into_iter().cloned() {
-        let deleted = async {
-            let group = handler.open_group(&[Action::Admin], &name).await?;
-            handler.confirm().await?;
-            group.delete().await.map_err(|error| KafkaError::of_group(&handler.service, error, &name))
-        };
-        let error = deleted.await.map_or_else(|error| handler.code(error.of_coordinator()), |()| ErrorCode::NONE);
-        response.groups.push(DeletedGroup { name, error });
+        let deleted = delete_one(handler, &name).await;
+        response.groups.push(DeletedGroup { name, error: handler.coordinator_code(deleted) });
     }
     response
+}
+
+async fn delete_one(handler: &Handler, name: &str) -> Result<(), KafkaError> {
+    let group = handler.open_group(&[Action::Admin], name).await?;
+    handler.confirm().await?;
+    group.delete().await.map_err(|error| KafkaError::of_group(&handler.service, error, name))
 }

@@ -29,7 +29,7 @@ pub struct Handler {
     pub call: Call,
     /// The memory of the response so far.
     pub charge: Charge,
-    /// The leader's answer, once this request has asked for it.
+    /// The leader's response, once this request has asked for it.
     confirmation: OnceLock<Result<(), ApiError>>,
     /// The first failure of a part is the outcome of the call in metrics, logs and traces.
     failure: OnceLock<KafkaError>,
@@ -41,17 +41,26 @@ pub struct Handler {
 impl Handler {
     pub fn begin(service: &Service, api: Api, version: i16) -> Handler {
         let call = service.begin_call(Method::Kafka(api), |_| None);
-        let (service, charge) = (service.clone().in_call(&call), service.caller().account.charge(0));
-        let (confirmation, failure, parts, messages, was_denied) = Default::default();
-        Handler { service, api, version, call, charge, confirmation, failure, parts, messages, was_denied }
+        Handler {
+            service: service.clone().in_call(&call),
+            api,
+            version,
+            call,
+            charge: service.caller().account.charge(0),
+            confirmation: OnceLock::new(),
+            failure: OnceLock::new(),
+            parts: AtomicUsize::new(0),
+            messages: AtomicUsize::new(0),
+            was_denied: AtomicBool::new(false),
+        }
     }
 
     pub fn end(self) {
         self.call.end(self.failure.get());
     }
 
-    /// Counts further memory until the request ends. Returns when the request may take it.
-    pub async fn count(&mut self, bytes: usize) {
+    /// Charges more memory to the connection until the request ends. Returns when the request may take it.
+    pub async fn charge_memory(&mut self, bytes: usize) {
         self.charge.set(self.charge.bytes() + bytes);
         self.charge.account().turn().await;
     }
@@ -65,9 +74,18 @@ impl Handler {
 
     /// As [`Handler::code`], with the message, for a part that may have succeeded.
     pub fn report(&self, error: Option<KafkaError>) -> (ErrorCode, Option<String>) {
-        let has_message = |_: &&KafkaError| self.messages.fetch_add(1, Relaxed) < MESSAGES_MAX;
-        let message = error.as_ref().filter(has_message).map(|error| error.cause.to_string());
-        (error.map_or(ErrorCode::NONE, |error| self.code(error)), message)
+        let Some(error) = error else { return (ErrorCode::NONE, None) };
+        let has_message = self.messages.fetch_add(1, Relaxed) < MESSAGES_MAX;
+        let message = has_message.then(|| error.cause.to_string());
+        (self.code(error), message)
+    }
+
+    /// As [`Handler::code`], for the outcome of a part of a group request.
+    pub fn coordinator_code(&self, outcome: Result<(), KafkaError>) -> ErrorCode {
+        match outcome {
+            Ok(()) => ErrorCode::NONE,
+            Err(error) => self.code(error.of_coordinator()),
+        }
     }
 
     /// Returns when this node has applied all that was acknowledged before the request. Asks the leader only once.
@@ -88,13 +106,25 @@ impl Handler {
     pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
         self.begin_part().await;
         check_topic_name(name).map_err(|bad| KafkaError::new(self.code_of_invalid_name(), bad))?;
-        let service = &self.service;
-        if self.was_denied.load(Relaxed) && !action.map_or_else(|| service.may_see(name), |it| service.may(&[it], name))
-        {
+        if self.was_denied.load(Relaxed) && !self.may(action, name) {
             return Err(denied_again().into());
         }
-        let opened = action.map_or_else(|| service.open_to_describe(name), |action| service.open(action, name));
-        Ok(opened.inspect_err(|_| self.was_denied.store(true, Relaxed))?)
+
+        let opened = match action {
+            Some(action) => self.service.open(action, name),
+            None => self.service.open_to_describe(name),
+        };
+        if opened.is_err() {
+            self.was_denied.store(true, Relaxed);
+        }
+        Ok(opened?)
+    }
+
+    fn may(&self, action: Option<Action>, name: &str) -> bool {
+        match action {
+            Some(action) => self.service.may(&[action], name),
+            None => self.service.may_see(name),
+        }
     }
 
     /// Most of Kafka's APIs only look a name up, and do not check it.
@@ -131,18 +161,22 @@ impl Handler {
     /// The topic according to the leader.
     pub async fn topic(&self, opened: &Opened<'_>) -> Result<Topic, KafkaError> {
         self.confirm().await?;
-        Ok(opened
-            .local(None)
-            .ok_or_else(|| ApiError::UnknownTopic { name: opened.name().to_owned(), similar: None })?)
+        let unknown = || ApiError::UnknownTopic { name: opened.name().to_owned(), similar: None };
+        Ok(opened.local(None).ok_or_else(unknown)?)
     }
 
     /// The partition according to this node. Only the leader can say that a partition does not exist.
     pub async fn partition(&self, action: Option<Action>, name: &str, number: i32) -> Result<Target, KafkaError> {
-        let (opened, number) = (self.open(action, name).await?, Some(number.cast_unsigned()));
-        if let Some(Ok(target)) = opened.local(None).map(|topic| opened.partition_of(&topic, number)) {
+        let opened = self.open(action, name).await?;
+        let number = Some(number.cast_unsigned());
+        if let Some(topic) = opened.local(None)
+            && let Ok(target) = opened.partition_of(&topic, number)
+        {
             return Ok(target);
         }
-        Ok(opened.partition_of(&self.topic(&opened).await?, number)?)
+
+        let confirmed = self.topic(&opened).await?;
+        Ok(opened.partition_of(&confirmed, number)?)
     }
 }
 

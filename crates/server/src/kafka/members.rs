@@ -1,4 +1,4 @@
-//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This node checks the permission, and the leader answers.
+//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This node checks the permission, and the leader responds.
 
 use super::error::KafkaError;
 use super::handler::Handler;
@@ -39,7 +39,8 @@ pub async fn join(
         joins_twice: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
         id,
     };
-    let (group, member_id) = (request.group.clone(), request.member_id.clone());
+    let group = request.group.clone();
+    let member_id = request.member_id.clone();
     let response = match coordinate(handler, Request::Join(request, client), closed).await {
         Ok(Response::Join(response)) => response,
         other => {
@@ -47,9 +48,10 @@ pub async fn join(
             JoinGroupResponse { protocol: error.cause.to_string(), error: handler.code(error), ..Default::default() }
         }
     };
+
     match response.error {
         ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED => return response,
-        // Kafka's clients show only the code.
+        // Kafka clients show only the code.
         ErrorCode::GROUP_MAX_SIZE_REACHED
         | ErrorCode::INCONSISTENT_GROUP_PROTOCOL
         | ErrorCode::INVALID_SESSION_TIMEOUT => {
@@ -96,8 +98,8 @@ pub async fn leave(handler: &mut Handler, mut request: LeaveGroupRequest) -> Lea
     }
 }
 
-fn failure(answer: Result<Response, KafkaError>) -> KafkaError {
-    answer.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).of_coordinator()
+fn failure(response: Result<Response, KafkaError>) -> KafkaError {
+    response.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).of_coordinator()
 }
 
 async fn coordinate(
@@ -105,24 +107,29 @@ async fn coordinate(
     request: Request,
     closed: impl Future<Output = ()>,
 ) -> Result<Response, KafkaError> {
-    let (name, bytes) = (request.group().to_owned(), request.encode().len());
+    let name = request.group().to_owned();
+    let bytes = request.encode().len();
     if request.waits() {
         handler.call.waits();
     }
     // The leader has a copy.
-    handler.count(bytes).await;
-    let (group, service) = (handler.open_group(&[Action::Consume], &name).await?, &handler.service);
+    handler.charge_memory(bytes).await;
+    let group = handler.open_group(&[Action::Consume], &name).await?;
+    let service = &handler.service;
+
     // The coordinator must see assignments that are too large, so that it does not ask for them again and again.
     let max = if matches!(request, Request::Sync(_)) { GROUP_BYTES_MAX } else { group_request_bytes_max() };
     if bytes > max {
         let refusal = BadGroup::TooLarge { bytes, max };
         return Err(KafkaError::new(code_of(refusal), refusal));
     }
+
     let _call = service.member_calls().begin(&request)?;
-    Ok(select! {
+    let response = select! {
         response = group.coordinate(request) => response.map_err(|error| service.read_error(error, "")),
         () = closed => Err(ApiError::NoLeader),
         () = service.stopping().wait() => Err(ApiError::ShuttingDown),
         why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
-    }?)
+    };
+    Ok(response?)
 }

@@ -55,7 +55,7 @@ async fn confirm(handler: &Handler) -> io::Result<bool> {
 /// As [`confirm`].
 pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Result<MetadataResponse> {
     let service = &handler.service.clone();
-    let has_rights = confirm(handler).await?;
+    let is_authorized = confirm(handler).await?;
     let named = request.topics.filter(|topics| handler.version > 0 || !topics.is_empty());
     let creates = named.is_some() && request.allow_auto_topic_creation && service.auto_create_topics();
     let mut creation = if creates { Creation::On } else { Creation::Off };
@@ -74,20 +74,20 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
         results.push((wanted, found));
     }
 
-    let Brokers { listed, leader_id, replicas } = Brokers::for_caller(service, has_rights);
+    let Brokers { listed, leader_id, replicas } = Brokers::for_caller(service, is_authorized);
     let (in_sync_replicas, offline_replicas) = replicas.iter().partition(|id| listed.iter().any(|it| it.id == **id));
     let each = PartitionMetadata { leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() };
     let mut response = MetadataResponse {
         brokers: listed,
-        cluster_id: has_rights.then(|| shown_cluster_id(service.cluster_id())),
+        cluster_id: is_authorized.then(|| shown_cluster_id(service.cluster_id())),
         controller_id: leader_id,
         ..MetadataResponse::default()
     };
     if request.include_cluster_operations {
-        response.authorized_operations = operations::of_cluster(service, has_rights);
+        response.authorized_operations = operations::of_cluster(service, is_authorized);
     }
     let partitions = results.iter().flat_map(|(_, found)| found).map(|found| found.topic.partitions() as usize);
-    handler.count(partitions.sum::<usize>() * PARTITION_BYTES).await;
+    handler.charge_memory(partitions.sum::<usize>() * PARTITION_BYTES).await;
     for (wanted, found) in results {
         response.topics.push(match found {
             Ok(found) => described(handler, found, &each, request.include_topic_operations),
@@ -114,7 +114,7 @@ async fn all_topics(handler: &mut Handler) -> Vec<MetadataTopic> {
     let mut names = handler.service.monitor().topic_names();
     names.retain(|name| handler.service.may_see(name));
     // The request has no elements that were counted for these topics.
-    handler.count(names.iter().map(|name| 3 * name.len() + ELEMENT_BYTES).sum()).await;
+    handler.charge_memory(names.iter().map(|name| 3 * name.len() + ELEMENT_BYTES).sum()).await;
     names.into_iter().map(MetadataTopic::named).collect()
 }
 
@@ -126,7 +126,8 @@ async fn find_by_id(handler: &Handler, id: Uuid) -> Result<Found, KafkaError> {
 }
 
 async fn find_by_name(handler: &Handler, name: &str, creation: &mut Creation) -> Result<Found, KafkaError> {
-    let mut found = handler.topic(&handler.open(None, name).await?).await;
+    let opened = handler.open(None, name).await?;
+    let mut found = handler.topic(&opened).await;
     if found.is_err()
         && !matches!(creation, Creation::Off)
         && !is_reserved(name)
@@ -182,19 +183,19 @@ pub async fn describe_cluster(
     }
 
     let service = &handler.service;
-    let has_rights = confirm(handler).await?;
-    let brokers = Brokers::for_caller(service, has_rights);
+    let is_authorized = confirm(handler).await?;
+    let brokers = Brokers::for_caller(service, is_authorized);
     let described = |Broker { id, host, port, rack }| DescribedBroker { id, host, port, rack, is_fenced: false };
     let mut response = DescribeClusterResponse {
         controller_id: brokers.leader_id,
         brokers: brokers.listed.into_iter().map(described).collect(),
         ..DescribeClusterResponse::default()
     };
-    if has_rights {
+    if is_authorized {
         response.cluster_id = shown_cluster_id(service.cluster_id());
     }
     if request.include_authorized_operations {
-        response.authorized_operations = operations::of_cluster(service, has_rights);
+        response.authorized_operations = operations::of_cluster(service, is_authorized);
     }
     Ok(response)
 }

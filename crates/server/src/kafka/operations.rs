@@ -32,8 +32,8 @@ pub fn of_group(service: &Service, name: &str) -> i32 {
         | granted(service, Action::Admin, &group, DELETE | ALTER_CONFIGS)
 }
 
-pub fn of_cluster(service: &Service, has_rights: bool) -> i32 {
-    if !has_rights {
+pub fn of_cluster(service: &Service, is_authorized: bool) -> i32 {
+    if !is_authorized {
         return 0;
     }
     DESCRIBING

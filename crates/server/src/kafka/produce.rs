@@ -1,9 +1,9 @@
 //! Produce and InitProducerId. Each partition of a request is one entry, with its own outcome.
 //!
-//! **A batch that may start at any sequence goes alone.** The fold accepts such a batch from a producer that it has lost
-//! track of. If the batch before it has failed, the client would take the later success for an acknowledgement of both.
-//! So the node first waits for all earlier requests of the connection. If one of them has failed, the node refuses the
-//! batch and closes the connection, and the client sends its batches again in their order.
+//! **A batch that may start at any sequence goes alone.** The state machine accepts such a batch from a producer that
+//! it has lost track of. If the batch before it has failed, the client would take the later success for an
+//! acknowledgement of both. So the node first waits for all earlier requests of the connection. If one of them has
+//! failed, the node refuses the batch and closes the connection, and the client sends its batches again in their order.
 
 use super::error::KafkaError;
 use super::frame::{ELEMENT_BYTES, Frame, reserve};
@@ -96,10 +96,11 @@ impl Writes {
         }
         let mut topics = Vec::new();
         for _ in 0..frame.count().await? {
-            let (name, mut partitions): (String, _) = (frame.field().await?, Vec::new());
-            handler.count(ELEMENT_BYTES + name.len()).await;
+            let name: String = frame.field().await?;
+            let mut partitions = Vec::new();
+            handler.charge_memory(ELEMENT_BYTES + name.len()).await;
             for _ in 0..frame.count().await? {
-                handler.count(2 * ELEMENT_BYTES).await;
+                handler.charge_memory(2 * ELEMENT_BYTES).await;
                 let number = frame.field().await?;
                 let proposed = match read_batch(&handler, &mut frame, &name, number, refusal.as_ref()).await? {
                     Ok(arrived) => self.propose(&handler, &name, arrived, responses).await,
@@ -137,7 +138,9 @@ impl Writes {
             self.closing.set();
             return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() }.into());
         }
-        let (count, producer, partition) = (batch.count(), batch.producer(), target.partition.clone());
+        let count = batch.count();
+        let producer = batch.producer();
+        let partition = target.partition.clone();
         let append = Append { partition: 0, conditions: Conditions { any_start, ..Conditions::default() }, batch };
         let bytes = service.traffic().requested(&append);
         let pending = target.partition.propose_for(service.trace(), append).await;
@@ -153,7 +156,8 @@ impl Writes {
         proposed: Vec<ByTopic<(i32, Proposed)>>,
         correlation_id: Option<i32>,
     ) -> Response {
-        let (mut response, mut has_failed) = (ProduceResponse::default(), false);
+        let mut response = ProduceResponse::default();
+        let mut has_failed = false;
         handler.forget_confirmation();
         for topic in proposed {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -203,7 +207,8 @@ async fn read_batch(
     let admitted = async {
         refusal.cloned().map_or(Ok(()), Err)?;
         let target = handler.partition(Some(Action::Produce), name, number).await?;
-        let (bytes, max) = (length.saturating_sub(HEADER_BYTES), handler.service.limits().batch_bytes_max);
+        let bytes = length.saturating_sub(HEADER_BYTES);
+        let max = handler.service.limits().batch_bytes_max;
         if bytes > max {
             return Err(ApiError::BatchTooLarge { bytes, max }.into());
         }

@@ -53,13 +53,16 @@ impl Redirects {
         if !is_due && !buggify!("early_redirect") {
             return None;
         }
-        // Java's client ignores a replica that its metadata does not show as online.
+
+        // The Java client ignores a replica that its metadata does not show as online.
         let listed = Brokers::for_caller(service, true).listed;
         let ready = service.monitor().ready_followers().into_iter().map(broker_id);
         let usable: Vec<i32> = ready.filter(|id| listed.iter().any(|broker| broker.id == *id)).collect();
         if !self.follower.is_some_and(|id| usable.contains(&id)) {
-            self.follower = service.next_redirect().checked_rem(usable.len()).map(|at| usable[at]);
+            let turn = service.next_redirect();
+            self.follower = if usable.is_empty() { None } else { Some(usable[turn % usable.len()]) };
         }
+
         self.sent.retain(|_, sent| sent.at.elapsed() < PAUSE_AFTER_FAILURE);
         self.charge = service.caller().account.charge(self.sent.len() * REDIRECT_BYTES);
         self.follower
@@ -75,6 +78,7 @@ impl Redirects {
         if has_failed || earlier.is_some_and(|sent| sent.at.elapsed() < REDIRECT_EVERY) {
             return false;
         }
+
         self.sent.insert(partition, Sent { at: clock::now(), offset });
         self.charge.set(self.sent.len() * REDIRECT_BYTES);
         true

@@ -23,29 +23,16 @@ impl Response {
     }
 }
 
+type DueResponse = BoxFuture<'static, Response>;
+
 /// The queue of the responses that are due.
-pub struct Responses(mpsc::Sender<BoxFuture<'static, Response>>);
+pub struct Responses(mpsc::Sender<DueResponse>);
 
 impl Responses {
     /// The future sends the responses. When the queue is dropped and empty, the future closes the connection.
-    pub fn new(mut writer: ByteWriter, due_max: usize) -> (Responses, impl Future<Output = io::Result<()>>) {
-        let (queue, mut due) = mpsc::channel::<BoxFuture<'static, Response>>(due_max);
-        let sending = async move {
-            loop {
-                // One sync completes many requests, and their responses share a packet.
-                let mut next = pin!(async { Some(due.recv().await?.await) });
-                let response = match poll_immediate(&mut next).await {
-                    Some(response) => response,
-                    None => {
-                        writer.flush().await?;
-                        next.await
-                    }
-                };
-                let Some(response) = response else { return writer.close().await };
-                writer.write(&response.frame).await?;
-            }
-        };
-        (Responses(queue), sending)
+    pub fn new(writer: ByteWriter, due_max: usize) -> (Responses, impl Future<Output = io::Result<()>>) {
+        let (queue, due) = mpsc::channel(due_max);
+        (Responses(queue), send_all(due, writer))
     }
 
     /// `response` is not polled while the client reads nothing. So it must hold nothing that other clients wait for.
@@ -60,7 +47,32 @@ impl Responses {
     /// If the client is gone.
     pub async fn drained(&self) -> io::Result<()> {
         let (done, is_done) = oneshot::channel();
-        self.push(async move { done.send(()) }.map(|_| Response::default())).await;
+        let marker = async move {
+            let _ = done.send(());
+            Response::default()
+        };
+        self.push(marker).await;
         is_done.await.map_err(io::Error::other)
     }
+}
+
+async fn send_all(mut due: mpsc::Receiver<DueResponse>, mut writer: ByteWriter) -> io::Result<()> {
+    loop {
+        // One sync completes many requests. Their responses share a packet, because only a wait causes a flush.
+        let mut next = pin!(next_response(&mut due));
+        let response = match poll_immediate(&mut next).await {
+            Some(response) => response,
+            None => {
+                writer.flush().await?;
+                next.await
+            }
+        };
+        let Some(response) = response else { return writer.close().await };
+        writer.write(&response.frame).await?;
+    }
+}
+
+async fn next_response(due: &mut mpsc::Receiver<DueResponse>) -> Option<Response> {
+    let response = due.recv().await?;
+    Some(response.await)
 }

@@ -1,8 +1,8 @@
 //! Makes the clients of a former leader move to its successor.
 //!
-//! A follower serves every request, so a client would stay until its next regular metadata refresh, and would hang if the
-//! node's machine went silent. Instead, each connection that has used this node as the leader is told once: its next
-//! Produce or Fetch fails with NOT_LEADER_OR_FOLLOWER. If no such request comes, the node closes the connection.
+//! A follower serves every request, so a client would stay until its next regular metadata refresh, and would hang if
+//! the node's machine went silent. Instead, each connection that has used this node as the leader is told once: its
+//! next Produce or Fetch fails with NOT_LEADER_OR_FOLLOWER. If no such request comes, the node closes the connection.
 
 use super::brokers::is_coordinator;
 use super::error::KafkaError;
@@ -47,7 +47,8 @@ impl Succession {
         Ok(())
     }
 
-    /// As [`Succession::check`]. No write may overtake a refused one, so the connection refuses all later ones, and closes.
+    /// As [`Succession::check`]. No write may overtake a refused one, so the connection refuses all later ones, and
+    /// closes.
     pub fn check_write(&self, service: &Service) -> Result<(), KafkaError> {
         if self.refuses_writes.is_set() {
             return Err(moved());

@@ -35,7 +35,8 @@ pub async fn set(
         opened.dry_run(Some(&topic), change)?;
         return Ok(());
     }
-    topic.set(change).await.map(drop).map_err(|error| handler.service.produce_error(error, name).into())
+    topic.set(change).await.map_err(|error| handler.service.produce_error(error, name))?;
+    Ok(())
 }
 
 pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
@@ -45,11 +46,11 @@ pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTo
 
     let mut response = DeleteTopicsResponse::default();
     for topic in distinct(&asked, |topic| (&topic.name, topic.id)) {
-        let deleted = async {
-            duplicates.check((&topic.name, topic.id), "topic")?;
-            delete_one(handler, topic).await
+        let deleted = match duplicates.check((&topic.name, topic.id), "topic") {
+            Ok(()) => delete_one(handler, topic).await,
+            Err(duplicate) => Err(duplicate),
         };
-        response.topics.push(match deleted.await {
+        response.topics.push(match deleted {
             Ok(topic) => DeletedTopic { topic, ..DeletedTopic::default() },
             Err(error) => {
                 let error = if topic.name.is_none() { error.of_topic_id() } else { error };
@@ -71,7 +72,9 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
         }
         _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "give either the name of a topic or its id")),
     };
-    let current = handler.topic(&handler.open(Some(Action::Admin), &name).await?).await?;
+
+    let opened = handler.open(Some(Action::Admin), &name).await?;
+    let current = handler.topic(&opened).await?;
     let id = id.unwrap_or(current.id());
     handler.service.delete_topic(DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) }).await?;
     Ok(TopicToDelete { name: Some(name), id: uuid(&handler.service, id) })
