@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::error::StartError;
 use crate::listeners::{Listeners, drain};
-use crate::start::{self, Started};
+use crate::start::{self, RunningNode, Started};
 use seedlog_gossip::Gossip;
 use seedlog_log::{DataDir, Identity};
 use seedlog_raft::{ChangeError, Node, Role, StopReason};
@@ -43,7 +43,7 @@ struct Serving {
 
 impl Agent {
     /// Opens the data directory, starts the node and serves. The node may not know a leader yet.
-    /// Until the node serves, its ports answer with the reason.
+    /// Until the node is ready, its ports respond with the reason.
     ///
     /// # Errors
     /// What prevents the start, and how to fix it if that is known.
@@ -64,7 +64,9 @@ impl Agent {
     ) -> Result<Option<Agent>, StartError> {
         let leave_on_stop = config.leave_on_stop;
         let Some(started) = start::start(config, disk, stop).await? else { return Ok(None) };
-        let Started { identity, listeners, stopping, node, gossip, data_dir } = started;
+
+        let Started { listeners, stopping, running } = started;
+        let RunningNode { identity, node, gossip, data_dir } = running;
         let Listeners { rpc_addr, http_addr, tasks, closing, .. } = listeners;
         let serving = Mutex::new(Some(Serving { closing, tasks, _data_dir: data_dir }));
         Ok(Some(Agent {
@@ -103,7 +105,7 @@ impl Agent {
         self.gossip.as_ref()
     }
 
-    /// What `/metrics` answers now.
+    /// The current content of `/metrics`.
     #[cfg(feature = "http")]
     pub async fn metrics_page(&self) -> String {
         let stage = self.stage.borrow().clone();
@@ -145,13 +147,14 @@ impl Agent {
     /// Does what the configuration says for a stop: [`Agent::leave`] with `leave_on_stop`, else [`Agent::shutdown`].
     ///
     /// # Errors
-    /// If the node was to leave, and may still be a member beside other voters. It stops in any case.
+    /// If the node failed to leave a cluster that has other voters. It stops in any case.
     pub async fn terminate(&self) -> Result<(), ChangeError> {
         self.stopping.set();
         if !self.leave_on_stop {
             self.shutdown().await;
             return Ok(());
         }
+
         match self.leave().await {
             Err(ChangeError::LastVoter { .. }) => {
                 tracing::info!("this node is the only voter, so it stays a member");
@@ -170,20 +173,13 @@ impl Agent {
     async fn stop(&self, leaves: bool) {
         self.stopping.set();
         let Some(serving) = self.serving.lock().expect("no holder panics").take() else { return };
-        let status = self.node.monitor().status();
-        let others_vote = status.members.iter().any(|member| member.voter && member.node_id != status.node_id);
-        if status.role == Role::Leader && others_vote {
-            match clock::timeout(TRANSFER_MAX, self.node.membership().transfer_leader(None)).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => {
-                    tracing::info!(%error, "no other node took over the leadership")
-                }
-                Err(_) => tracing::info!("no other node took over the leadership within {TRANSFER_MAX:?}"),
-            }
-        }
+
+        self.hand_over_leadership().await;
+
         serving.closing.set();
         self.node.end_peer_streams();
         drain(serving.tasks).await;
+
         self.node.shutdown().await;
         match &self.gossip {
             Some(gossip) if leaves => gossip.leave().await,
@@ -191,5 +187,20 @@ impl Agent {
             None => {}
         }
         tracing::info!("stopped");
+    }
+
+    /// If this node is the leader, lets another voter take over, so that clients need not wait for an election timeout.
+    async fn hand_over_leadership(&self) {
+        let status = self.node.monitor().status();
+        let has_other_voters = status.members.iter().any(|member| member.voter && member.node_id != status.node_id);
+        if status.role != Role::Leader || !has_other_voters {
+            return;
+        }
+
+        match clock::timeout(TRANSFER_MAX, self.node.membership().transfer_leader(None)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::info!(%error, "no other node took over the leadership"),
+            Err(_) => tracing::info!("no other node took over the leadership within {TRANSFER_MAX:?}"),
+        }
     }
 }

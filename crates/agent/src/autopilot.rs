@@ -4,7 +4,7 @@
 //! the next. A missed ping has no consequence: a dead voter stays a member for a long grace period, and is removed only
 //! if the remaining voters have a live majority. A member counts as dead only while neither gossip nor Raft hears it.
 
-use crate::names::check_new_name;
+use crate::names::{check_new_name, live_nodes};
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_log::FeatureLevel;
@@ -16,20 +16,34 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause before a failed change is tried again.
-const AGAIN: Duration = Duration::from_millis(500);
-/// The failure of a change is logged once, when it has come this often. A node that joins may not serve yet.
+/// The pause before a failed change is retried.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A change is logged once it has failed this many times in a row. A joining node may still be starting.
 const WARN_AT: u32 = 5;
 /// The longest time between two decisions, for changes that cause no event.
-const EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between two decisions while a learner catches up, since its progress changes with each record.
-const PROGRESS: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// For how long a member has not answered the leader's calls. `None` if it answers.
+/// How long a member has not responded to the leader. `None` if it responds.
 type Silence<'a> = &'a dyn Fn(u64) -> Option<Duration>;
 
-/// The changes that have failed, by their text: the last error, and how often it came in a row.
-type Failures = BTreeMap<String, (String, u32)>;
+/// The changes that have failed, by their description.
+type Failures = BTreeMap<String, Failure>;
+
+#[derive(Default)]
+struct Failure {
+    message: String,
+    /// How many consecutive attempts failed with this message.
+    count: u32,
+}
+
+/// A member that gossip does not report as alive.
+struct Absence {
+    since: Instant,
+    /// The member left on purpose.
+    has_left: bool,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Change {
@@ -40,7 +54,7 @@ enum Change {
         name: String,
         replaces: Option<u64>,
     },
-    /// Notes the name and the feature level of a member, because it now reports others.
+    /// Records the new name or feature level that a member reports.
     Update {
         node_id: u64,
         name: String,
@@ -89,27 +103,31 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
     let mut failures = Failures::new();
     loop {
         let members = seen.borrow_and_update().clone();
-        let (status, now) = (node.monitor().status(), clock::now());
+        let status = node.monitor().status();
+        let now = clock::now();
         if let Err(taken) = check_new_name(&status, &members.me.name) {
             return node.fail(taken);
         }
         reports.update(&node, &status, &members, now);
+
         let silence = |node_id| node.monitor().unreachable_for(node_id);
-        let change = decide(&status, &members, &silence, &failures, now, grace);
-        let failed = change.is_some();
-        if !failed {
-            failures.clear();
-        }
-        if let Some(change) = change
-            && !buggify!("autopilot_hesitates")
-            && carry_out(&node, change, &mut failures).await
-        {
-            continue;
-        }
-        let again = if failed { Some(now + AGAIN) } else { grace_over(&status, &members, now, grace) };
+        let next_poll = now + POLL_INTERVAL;
+        let wake_at = match decide(&status, &members, &silence, &failures, now, grace) {
+            Some(change) => {
+                if !buggify!("autopilot_hesitates") && carry_out(&node, change, &mut failures).await {
+                    continue;
+                }
+                now + RETRY_PAUSE
+            }
+            None => {
+                failures.clear();
+                grace_over(&status, &members, now, grace).unwrap_or(next_poll)
+            }
+        };
+
         let learner_moved = async {
             progress.anything_changed().await;
-            clock::sleep(PROGRESS).await;
+            clock::sleep(PROGRESS_INTERVAL).await;
         };
         select! {
             _ = node.stopped() => return,
@@ -117,14 +135,14 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
                 return;
             },
             () = changes.cluster_changed() => {}
-            () = learner_moved, if is_sent_the_log(&status, &members) => {}
-            () = clock::sleep_until(again.map_or(now + EVERY, |again| again.min(now + EVERY))) => {}
+            () = learner_moved, if has_live_learner(&status, &members) => {}
+            () = clock::sleep_until(wake_at.min(next_poll)) => {}
         }
     }
 }
 
 /// Whether a learner is alive, so that its progress may lead to a decision.
-fn is_sent_the_log(status: &Status, seen: &Members) -> bool {
+fn has_live_learner(status: &Status, seen: &Members) -> bool {
     let is_alive = |node_id| seen.get(node_id).is_some_and(|known| known.is_alive());
     status.role == Role::Leader && status.members.iter().any(|member| !member.voter && is_alive(member.node_id))
 }
@@ -135,20 +153,20 @@ fn grace_over(status: &Status, seen: &Members, now: Instant, grace: Duration) ->
         return None;
     }
     let others = status.members.iter().filter(|member| member.node_id != status.node_id);
-    let gone = others.filter_map(|member| Some(gone(seen, member.node_id)?.0 + grace));
-    // A member whose grace period is over and that is still listed is needed for the majority. News from gossip ends
+    let absences = others.filter_map(|member| absence(seen, member.node_id));
+    // A member that is still listed after its grace period is needed for the majority. Only a gossip update changes
     // that.
-    gone.filter(|over| *over > now).min()
+    absences.map(|absence| absence.since + grace).filter(|end| *end > now).min()
 }
 
-/// Since when a member has been gone, and whether it left on purpose. None if it is alive.
-fn gone(seen: &Members, node_id: u64) -> Option<(Instant, bool)> {
+/// `None` if the member is alive.
+fn absence(seen: &Members, node_id: u64) -> Option<Absence> {
     match seen.get(node_id).map(|known| known.state) {
         Some(State::Alive) => None,
-        Some(State::Left { at }) => Some((at, true)),
-        Some(State::Dead { since }) => Some((since, false)),
+        Some(State::Left { at }) => Some(Absence { since: at, has_left: true }),
+        Some(State::Dead { since }) => Some(Absence { since, has_left: false }),
         // Gossip does not report nodes that died before this node started.
-        None => Some((seen.started, false)),
+        None => Some(Absence { since: seen.started, has_left: false }),
     }
 }
 
@@ -156,7 +174,8 @@ fn gone(seen: &Members, node_id: u64) -> Option<(Instant, bool)> {
 async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool {
     let done = match &change {
         Change::AddLearner(member) => {
-            let (name, rpc_addr) = (member.name.clone(), member.rpc_addr.clone());
+            let name = member.name.clone();
+            let rpc_addr = member.rpc_addr.clone();
             let peer = Peer { name, rpc_addr, level: FeatureLevel(member.level) };
             node.membership().add_learner(member.node_id, peer).await
         }
@@ -169,30 +188,31 @@ async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool
         Change::End { .. } => node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await,
         Change::Remove { node_id, .. } => node.membership().remove_at_once(*node_id).await,
     };
+
     match done {
         Ok(()) => {
             failures.remove(&change.to_string());
             tracing::info!("changed the membership: {change}");
         }
-        // An operator's change is under way, and `status` may show it half done.
+        // An operator's change is in progress, and `status` may show it half done.
         Err(ChangeError::InProgress) => tracing::debug!(%change, "another change of the membership is under way"),
         // For example, this node no longer leads. The next decision tries again.
         Err(ref error) => {
             let message = format!("could not {change}: {error}");
             let failure = failures.entry(change.to_string()).or_default();
-            if message != failure.0 {
-                *failure = (message, 0);
+            if message != failure.message {
+                *failure = Failure { message, count: 0 };
             }
-            failure.1 += 1;
-            if failure.1 == WARN_AT {
-                tracing::warn!("{}; trying again", failure.0);
+            failure.count += 1;
+            if failure.count == WARN_AT {
+                tracing::warn!("{}; trying again", failure.message);
             }
         }
     }
     done.is_ok()
 }
 
-/// The next change to make, if this node leads.
+/// The next change to make, if this node is the leader.
 fn decide(
     status: &Status,
     seen: &Members,
@@ -207,19 +227,42 @@ fn decide(
     if let Some(voters) = &status.halfway_to {
         return Some(Change::End { voters: voters.clone() });
     }
-    let alive = || seen.others.values().filter(|known| known.is_alive());
-    for node in alive().map(|known| &known.member).chain([&seen.me]) {
+    if let Some(update) = member_to_update(status, seen) {
+        return Some(update);
+    }
+
+    // A node that cannot be added must not hold up the other changes.
+    let failure_count = |change: &Change| failures.get(&change.to_string()).map_or(0, |failure| failure.count);
+    let addition = learners_to_add(status, seen, silence).into_iter().min_by_key(failure_count);
+    if addition.as_ref().is_some_and(|addition| failure_count(addition) == 0) {
+        return addition;
+    }
+
+    learner_to_promote(status, seen, silence)
+        .or_else(|| member_to_remove(status, seen, silence, now, grace))
+        .or(addition)
+}
+
+/// A member that reports a different name or feature level than the membership records.
+fn member_to_update(status: &Status, seen: &Members) -> Option<Change> {
+    for node in live_nodes(seen).chain([&seen.me]) {
         let Some(member) = status.members.iter().find(|member| member.node_id == node.node_id) else { continue };
-        // A member does not get the name of another one.
+
+        // A member never takes another member's name.
         let is_taken = status.members.iter().any(|member| member.name == node.name);
-        let (name, level) = (if is_taken { &member.name } else { &node.name }, FeatureLevel(node.level));
-        if (name, level) != (&member.name, member.level) {
+        let name = if is_taken { &member.name } else { &node.name };
+        let level = FeatureLevel(node.level);
+        if *name != member.name || level != member.level {
             return Some(Change::Update { node_id: node.node_id, name: name.clone(), level });
         }
     }
+    None
+}
+
+/// The live nodes that ask to join this cluster and are allowed to.
+fn learners_to_add(status: &Status, seen: &Members, silence: Silence<'_>) -> Vec<Change> {
     let mut additions = Vec::new();
-    for known in alive() {
-        let node = &known.member;
+    for node in live_nodes(seen) {
         let is_ours = node.cluster_id == seen.me.cluster_id && node.cluster_id != 0;
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
@@ -231,15 +274,7 @@ fn decide(
             additions.push(Change::AddLearner(node.clone()));
         }
     }
-    // A node that cannot be added must not hold up the other changes.
-    let failed = |change: &Change| failures.get(&change.to_string()).map_or(0, |(_, count)| *count);
-    let addition = additions.into_iter().min_by_key(failed);
-    if addition.as_ref().is_some_and(|addition| failed(addition) == 0) {
-        return addition;
-    }
-    learner_to_promote(status, seen, silence)
-        .or_else(|| member_to_remove(status, seen, silence, now, grace))
-        .or(addition)
+    additions
 }
 
 /// This node counts as alive, although gossip lists only the other nodes.
@@ -248,7 +283,7 @@ fn is_alive(status: &Status, seen: &Members, node_id: u64) -> bool {
 }
 
 /// A live learner that has caught up becomes a voter. If a dead voter has the same name, the learner replaces it.
-/// Beside a live one, the learner waits.
+/// If that voter is alive, the learner waits.
 fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> Option<Change> {
     let is_alive = |node_id| is_alive(status, seen, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
@@ -267,8 +302,8 @@ fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> 
     None
 }
 
-/// A member that has left, that has been dead for long enough, or a learner with the name of a running voter. A voter is
-/// removed only if a majority of the remaining voters is alive.
+/// A member that has left, that has been dead for long enough, or a learner with the name of a running voter. A voter
+/// is removed only if a majority of the remaining voters is alive.
 fn member_to_remove(
     status: &Status,
     seen: &Members,
@@ -290,11 +325,12 @@ fn member_to_remove(
         if !member.voter && status.members.iter().filter(namesake).any(runs) {
             return Some(Change::Remove { node_id, why: "a running voter has its name" });
         }
-        let Some((since, left)) = gone(seen, node_id) else { continue };
+
+        let Some(Absence { since, has_left }) = absence(seen, node_id) else { continue };
         if member.voter && !can_do_without(node_id) {
             continue;
         }
-        if left {
+        if has_left {
             return Some(Change::Remove { node_id, why: "it has left" });
         }
         let Some(dead_for) = silence(node_id).map(|silence| silence.min(now - since)) else { continue };
@@ -312,7 +348,7 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    /// The decision if no member answers the leader's calls, so that gossip alone counts.
+    /// The decision if no member responds to the leader's calls, so that gossip alone counts.
     fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
         super::decide(status, seen, &|_| Some(Duration::MAX), &Failures::new(), now, grace)
     }
@@ -381,7 +417,10 @@ mod tests {
         let add = |node_id| Change::AddLearner(member(node_id));
         let next = |is_voter, counts: [u32; 2]| {
             let (status, seen) = world(&[(1, true), (2, is_voter)], &alive, now);
-            let failures = (3..).zip(counts).map(|(id, count)| (add(id).to_string(), (String::new(), count))).collect();
+            let failures = (3..)
+                .zip(counts)
+                .map(|(id, count)| (add(id).to_string(), Failure { message: String::new(), count }))
+                .collect();
             super::decide(&status, &seen, &|_| None, &failures, now, HOUR).unwrap()
         };
         assert_eq!(next(false, [1, 0]), add(4));
@@ -440,14 +479,16 @@ mod tests {
     #[tokio::test]
     async fn a_name_removes_no_voter_and_is_not_given_twice() {
         let now = clock::now();
-        let (alive, dead) = (State::Alive, State::Dead { since: now });
+        let alive = State::Alive;
+        let dead = State::Dead { since: now };
         // Node 13 has the name of node 3.
         let decided = |more: &[(u64, bool)], third, silence: Option<Duration>| {
             let (status, seen) =
                 world(&[&[(1, true), (2, true)], more].concat(), &[(2, alive), (3, third), (13, alive)], now);
             super::decide(&status, &seen, &|node_id| silence.filter(|_| node_id == 3), &Failures::new(), now, HOUR)
         };
-        let (heard, silent) = (None, Some(HOUR / 2));
+        let heard = None;
+        let silent = Some(HOUR / 2);
         assert_eq!(decided(&[(3, true)], alive, silent), None);
         assert_eq!(decided(&[(3, true)], dead, heard), None);
         assert_eq!(decided(&[(3, true)], dead, silent), Some(Change::AddLearner(member(13))));
@@ -470,7 +511,7 @@ mod tests {
         let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
         let (status, seen) = world(&members, &others, now);
         assert_eq!(super::decide(&status, &seen, &|_| None, &Failures::new(), now + HOUR, HOUR), None);
-        // The grace period begins with its last answer.
+        // The grace period begins with its last response.
         let (status, seen) = world(&members[..3], &others[..2], now);
         assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), &Failures::new(), now + HOUR, HOUR), None);
     }

@@ -10,6 +10,7 @@ use seedlog_runtime::tls::ServerTls;
 use seedlog_runtime::watch;
 use seedlog_server::{BadLimit, ClientAddrs, Limits, Program};
 use seedlog_trace::Tracer;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,33 +21,34 @@ use std::time::Duration;
 pub struct Config {
     /// An absolute path. The directory is created if it does not exist.
     pub data_dir: PathBuf,
-    /// The address of gRPC. Port 0 takes any free port.
+    /// The gRPC listen address. Port 0 takes any free port.
     pub rpc_addr: SocketAddr,
-    /// The address of HTTP/JSON. None: HTTP is not served.
+    /// The HTTP/JSON listen address. None: HTTP is not served.
     pub http_addr: Option<SocketAddr>,
     /// The names by which clients and web pages reach HTTP, besides `localhost`. Requests for other names are refused.
     pub http_hosts: Vec<String>,
-    /// The node's name, for people.
+    /// The node's human-readable name.
     pub node_name: String,
-    /// If the data directory has no log yet, begin a new cluster with this node as its only voter. With `join`, the
-    /// node does so only after all these addresses have answered and none of them has a cluster. A node that gossips
+    /// If the data directory has no log yet, bootstrap a new cluster with this node as its only voter. With `join`, the
+    /// node does so only after all these addresses have responded and none of them has a cluster. A node that gossips
     /// beyond loopback needs `join`.
     pub bootstrap: bool,
-    /// The names of all nodes that form a new cluster together. The first begins the cluster when all are alive and all
-    /// addresses in `join` have answered. The others join it, and so does a node that is not in the list. Empty: not
-    /// used.
+    /// The names of all nodes that form a new cluster together. The first bootstraps the cluster when all are alive and
+    /// all addresses in `join` have responded. The others join it, and so does a node that is not in the list. Empty:
+    /// not used.
     pub bootstrap_expect: Vec<String>,
-    /// The address of gossip. None: the node does not gossip and stays alone.
+    /// The gossip listen address. None: the node does not gossip and runs standalone.
     pub gossip_addr: Option<SocketAddr>,
     /// The IP address under which other nodes reach gossip, if it differs from `gossip_addr`. The port is the same.
     pub gossip_advertised: Option<IpAddr>,
-    /// The secrets that encrypt gossip, now and after each change. Without keys, gossip is not encrypted.
+    /// The current gossip keys. Without keys, gossip is not encrypted.
     pub gossip_keys: watch::Receiver<GossipKeys>,
     /// The host under which clients and other nodes reach gRPC, if it differs from `rpc_addr`. The port is the same.
     pub rpc_advertised: Option<String>,
     /// The addresses at which clients outside the nodes' network reach the nodes. None: the same as for all others.
     pub client_addrs: Option<ClientAddrs>,
-    /// TLS of the gRPC port. HTTP/JSON is then on this port, too, and `http_addr` serves only health checks and metrics.
+    /// TLS of the gRPC port. HTTP/JSON is then on this port, too, and `http_addr` serves only health checks and
+    /// metrics.
     pub tls: Option<Arc<ServerTls>>,
     /// How this node connects to the other nodes.
     pub dialer: Dialer,
@@ -54,8 +56,8 @@ pub struct Config {
     pub acl: Option<Acl>,
     /// The gossip addresses of other nodes, `host:port`. Names are resolved each time.
     pub join: Vec<String>,
-    /// Whether a node that hears other new nodes listens for an older cluster before it begins one, as a node that is
-    /// alone does. This is not needed if `join` names every node that the cluster will ever have.
+    /// Whether a node that hears other new nodes listens for an older cluster before it bootstraps one, as a node that
+    /// is alone does. This is not needed if `join` names every node that the cluster will ever have.
     pub founders_listen: bool,
     /// How long a voter must be dead before the cluster removes it. It is removed only if the others have a live
     /// majority.
@@ -64,11 +66,11 @@ pub struct Config {
     pub leave_on_stop: bool,
     /// Whether a first write through this node creates its topic.
     pub auto_create_topics: bool,
-    /// The partitions of a topic that a Kafka client creates through this node without a number of partitions.
+    /// The default partition count for topics that Kafka clients create through this node.
     pub kafka_partitions: u32,
-    /// While this node leads, it deletes the groups that have had neither a member nor a commit for this long.
+    /// While this node is the leader, it deletes the groups that have had neither a member nor a commit for this long.
     pub group_retention: Duration,
-    /// How far the node lets topics, producers and groups grow while it leads. They follow from its memory.
+    /// The limits on topics, producers and groups that the node enforces as leader. They are derived from its memory.
     pub state_limits: seedlog_log::StateLimits,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
@@ -76,7 +78,7 @@ pub struct Config {
     pub limits: Limits,
     /// How often the leader sends a heartbeat. A few missed heartbeats lead to an election.
     pub heartbeat: Duration,
-    /// How many bytes all unanswered produce calls hold together. Further calls wait.
+    /// The most bytes that all in-flight produce calls may hold. Further calls wait.
     pub in_flight_bytes_max: usize,
     /// With less free disk space than this, the node refuses new records.
     pub reserve_bytes: u64,
@@ -214,8 +216,8 @@ impl Config {
         self.rpc_advertised.clone().unwrap_or_else(|| self.rpc_addr.ip().to_string())
     }
 
-    /// Whether this node begins a cluster if there is none.
-    pub(crate) fn may_begin(&self) -> bool {
+    /// Whether this node bootstraps a cluster if there is none.
+    pub(crate) fn may_bootstrap(&self) -> bool {
         self.bootstrap || self.bootstrap_expect.first() == Some(&self.node_name)
     }
 
@@ -225,62 +227,84 @@ impl Config {
         if !self.data_dir.is_absolute() {
             return Err(BadConfig::DataDir { given: self.data_dir.clone() });
         }
-        let named = (1..=NODE_NAME_MAX).contains(&self.node_name.chars().count());
-        if !named || self.node_name.chars().any(char::is_control) {
+        let has_valid_length = (1..=NODE_NAME_MAX).contains(&self.node_name.chars().count());
+        if !has_valid_length || self.node_name.chars().any(char::is_control) {
             return Err(BadConfig::NodeName { given: self.node_name.clone(), max: NODE_NAME_MAX });
         }
+
+        self.check_ranges()?;
+        self.check_reserve()?;
+        self.check_bootstrap()?;
+        self.check_addresses()
+    }
+
+    fn check_ranges(&self) -> Result<(), BadConfig> {
         let check_range = |name, value, min, max| {
             if (min..=max).contains(&value) { Ok(()) } else { Err(BadConfig::Number { name, value, min, max }) }
         };
+
         // The index has 32 bits for a position in a segment.
         check_range("segment_bytes_max", self.log.segment_bytes_max, 4 << 10, 4 << 30)?;
         check_range("index_rows_max", self.log.index_rows_max.into(), 1, 1 << 24)?;
         check_range("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
-        let (least, most) = (*HEARTBEAT_MS.start(), *HEARTBEAT_MS.end());
-        check_range("heartbeat_ms", self.heartbeat.as_millis() as u64, least, most)?;
+        check_range("heartbeat_ms", self.heartbeat.as_millis() as u64, *HEARTBEAT_MS.start(), *HEARTBEAT_MS.end())?;
         check_range("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::TOPIC_PARTITIONS_MAX.into())?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
+
         self.limits.check()?;
-        // The largest possible call must fit.
-        let (least, in_flight) =
-            (self.limits.batch_bytes_max as u64 + BATCH_OVERHEAD_BYTES, self.in_flight_bytes_max as u64);
-        check_range("in_flight_bytes_max", in_flight, least, 1 << 30)?;
+
+        let largest_call = self.limits.batch_bytes_max as u64 + BATCH_OVERHEAD_BYTES;
+        check_range("in_flight_bytes_max", self.in_flight_bytes_max as u64, largest_call, 1 << 30)
+    }
+
+    fn check_reserve(&self) -> Result<(), BadConfig> {
+        let in_flight = self.in_flight_bytes_max as u64;
         let index = u64::from(self.log.index_rows_max) * INDEX_ROW_BYTES;
         let prewritten = self.log.prewrite_bytes;
         if self.reserve_bytes < in_flight + index + prewritten {
             return Err(BadConfig::Reserve { given: self.reserve_bytes, in_flight, index, prewritten });
         }
-        let mut expected = self.bootstrap_expect.clone();
-        expected.sort();
-        expected.dedup();
-        let (given, name) = (self.bootstrap_expect.clone(), self.node_name.clone());
-        if expected.len() != given.len() {
-            return Err(BadConfig::Expect { given });
+        Ok(())
+    }
+
+    fn check_bootstrap(&self) -> Result<(), BadConfig> {
+        let founders = &self.bootstrap_expect;
+        if founders.is_empty() {
+            return Ok(());
         }
-        if !given.is_empty() && !given.contains(&name) && self.join.is_empty() {
-            return Err(BadConfig::NotExpected { given, name });
+
+        let distinct: BTreeSet<&String> = founders.iter().collect();
+        if distinct.len() != founders.len() {
+            return Err(BadConfig::Expect { given: founders.clone() });
         }
-        if self.bootstrap && !given.is_empty() {
+        if !founders.contains(&self.node_name) && self.join.is_empty() {
+            return Err(BadConfig::NotExpected { given: founders.clone(), name: self.node_name.clone() });
+        }
+        if self.bootstrap {
             return Err(BadConfig::BothBootstraps);
         }
-        if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of(&name).is_none()) {
-            return Err(BadConfig::NoClientAddr { name });
+        Ok(())
+    }
+
+    fn check_addresses(&self) -> Result<(), BadConfig> {
+        if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of(&self.node_name).is_none()) {
+            return Err(BadConfig::NoClientAddr { name: self.node_name.clone() });
         }
-        match self.gossip_addr {
-            None if !self.join.is_empty() || !self.bootstrap_expect.is_empty() => return Err(BadConfig::NoGossip),
+
+        if let Some(addr) = self.gossip_addr {
             // A node can listen on 0.0.0.0, but no other node can reach it there.
-            Some(given) if given.ip().is_unspecified() && self.gossip_advertised.is_none() => {
-                return Err(BadConfig::NoAdvertised { given });
+            if addr.ip().is_unspecified() && self.gossip_advertised.is_none() {
+                return Err(BadConfig::NoAdvertised { given: addr });
             }
-            _ => {}
+            // A node without join addresses cannot find out whether its cluster is running without it.
+            let is_reachable = !addr.ip().to_canonical().is_loopback();
+            if is_reachable && self.bootstrap && self.join.is_empty() {
+                return Err(BadConfig::BeginsAlone { at: addr, name: self.node_name.clone() });
+            }
+        } else if !self.join.is_empty() || !self.bootstrap_expect.is_empty() {
+            return Err(BadConfig::NoGossip);
         }
-        // A node without join addresses cannot ask whether its cluster goes on without it.
-        if let Some(at) = self.gossip_addr.filter(|at| !at.ip().to_canonical().is_loopback())
-            && self.bootstrap
-            && self.join.is_empty()
-        {
-            return Err(BadConfig::BeginsAlone { at, name: self.node_name.clone() });
-        }
+
         match self.http_addr {
             Some(given) if cfg!(not(feature = "http")) => Err(BadConfig::NoHttp { given }),
             _ => Ok(()),

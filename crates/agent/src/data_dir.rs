@@ -1,4 +1,4 @@
-//! Opens the data directory for a start, or checks whether a start could open it.
+//! Opens the data directory at startup, or checks whether a node could open it.
 
 use crate::config::Config;
 use crate::error::StartError;
@@ -6,15 +6,17 @@ use crate::ids::new_node_id;
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::check_small_files;
 use seedlog_runtime::disk::{Disk, OpenMode};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Makes the checks of a start on the data directory, but reads no segment and changes no file.
+/// Runs the startup checks on the data directory, but reads no segment and changes no file.
 ///
 /// # Errors
-/// The error that a start would have. [`OpenError::Locked`] if a node uses the directory.
+/// The error with which startup would fail. [`OpenError::Locked`] if a node is using the directory.
 pub async fn check_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<(), StartError> {
-    let Some(data_dir) = open_if_known(config, disk.clone()).await?.filter(DataDir::has_log) else { return Ok(()) };
+    let existing = open_if_exists(config, disk.clone()).await?;
+    let Some(data_dir) = existing.filter(DataDir::has_log) else { return Ok(()) };
+
     let root = config.data_dir.clone();
     let checked = seedlog_runtime::blocking(move || {
         check_small_files(disk.clone(), &root)?;
@@ -32,20 +34,31 @@ fn check_newest_segment_is_writable(disk: &dyn Disk, dir: &Path) -> Result<(), O
 }
 
 /// Opens the data directory. `None` if there is none yet, and the node may create it.
-pub async fn open_if_known(config: &Config, disk: Arc<dyn Disk>) -> Result<Option<DataDir>, StartError> {
-    let (looking, root) = (disk.clone(), config.data_dir.clone());
-    let is_known = seedlog_runtime::blocking(move || match DataDir::is_one(&*looking, &root)? {
-        // Each backup has this file.
-        false if looking.exists(&root.join("manifest")).unwrap_or_default() => Err(StartError::Backup { dir: root }),
-        is_known => Ok(is_known),
-    });
-    if is_known.await? {
-        return open_data_dir(config, disk).await.map(Some);
+pub async fn open_if_exists(config: &Config, disk: Arc<dyn Disk>) -> Result<Option<DataDir>, StartError> {
+    if is_data_dir(disk.clone(), config.data_dir.clone()).await? {
+        let data_dir = open_data_dir(config, disk).await?;
+        return Ok(Some(data_dir));
     }
-    let told_what_to_do = config.bootstrap || !config.join.is_empty() || !config.bootstrap_expect.is_empty();
-    if told_what_to_do { Ok(None) } else { Err(StartError::nothing_to_join(config)) }
+
+    let can_find_cluster = config.bootstrap || !config.join.is_empty() || !config.bootstrap_expect.is_empty();
+    if !can_find_cluster {
+        return Err(StartError::nothing_to_join(config));
+    }
+    Ok(None)
 }
 
+async fn is_data_dir(disk: Arc<dyn Disk>, root: PathBuf) -> Result<bool, StartError> {
+    seedlog_runtime::blocking(move || {
+        if DataDir::is_one(&*disk, &root)? {
+            return Ok(true);
+        }
+        let is_backup = disk.exists(&root.join("manifest")).unwrap_or_default();
+        if is_backup { Err(StartError::Backup { dir: root }) } else { Ok(false) }
+    })
+    .await
+}
+
+/// Opens the data directory, and creates it with a new node id if it does not exist.
 pub async fn open_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<DataDir, StartError> {
     let root = config.data_dir.clone();
     // The node has no cluster yet.

@@ -1,28 +1,28 @@
-//! How a node that belongs to no cluster finds one: it begins a new cluster, joins one, or waits.
+//! How a node that belongs to no cluster finds one: it bootstraps a new cluster, joins one, or waits.
 //!
-//! A cluster id is permanent, so this code never guesses. A node begins a cluster only if its settings say so, and only
-//! if no other cluster is in reach. This must also hold for a node that lost its disk and is started as before.
+//! A cluster id is permanent, so this code never guesses. A node bootstraps a cluster only if its settings say so, and
+//! only if no other cluster is in reach. This must also hold for a node that lost its disk and is started as before.
 
 use crate::config::Config;
-use crate::names::{clusters, namesakes};
+use crate::names::{clusters, live_nodes, namesakes};
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a node listens before it begins a cluster. If all founders lost their disks, the nodes that joined later
-/// know the founders' addresses, and ask there every 4 to 6 s.
+/// How long a node listens before it bootstraps a cluster. If all founders lost their disks, the nodes that joined
+/// later know the founders' addresses, and ask there every 4 to 6 s.
 const LISTEN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Formation {
     Begin,
     Join(u128),
-    /// What the node waits for, as text for people.
+    /// What the node waits for, as human-readable text.
     Wait(String),
 }
 
-/// When a node may begin a cluster. On loopback, it need not listen.
+/// When a node may bootstrap a cluster. On loopback, it need not listen.
 pub fn listens_until(config: &Config, seen: &Members) -> Instant {
     let is_reachable = config.gossip_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
     if is_reachable { seen.started + LISTEN } else { seen.started }
@@ -30,27 +30,27 @@ pub fn listens_until(config: &Config, seen: &Members) -> Instant {
 
 pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
     let clusters = clusters(seen);
-    if let Some(other) = namesakes(seen).next().filter(|_| clusters.len() <= 1) {
+    if clusters.len() > 1 {
+        let members = live_nodes(seen).filter(|node| node.cluster_id != 0);
+        let named: Vec<_> = members.map(|node| format!("{} of cluster {:032x}", node.name, node.cluster_id)).collect();
+        return Formation::Wait(format!("exactly one cluster, but found several: {}", named.join(", ")));
+    }
+    if let Some(other) = namesakes(seen).next() {
         return Formation::Wait(format!("the end of the node at {}, which has the same name", other.gossip_addr));
     }
-    let others = || seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
-    match *Vec::from_iter(&clusters) {
-        [] => {}
-        [cluster_id] => return Formation::Join(*cluster_id),
-        _ => {
-            let named = others().filter(|member| member.cluster_id != 0);
-            let named: Vec<_> = named.map(|m| format!("{} of cluster {:032x}", m.name, m.cluster_id)).collect();
-            return Formation::Wait(format!("exactly one cluster, but found several: {}", named.join(", ")));
-        }
+    if let Some(cluster_id) = clusters.first() {
+        return Formation::Join(*cluster_id);
     }
+
     if config.bootstrap {
         return begin(config, seen, now);
     }
+
     if let Some(first) = config.bootstrap_expect.first() {
-        let here: BTreeSet<&str> =
-            others().map(|member| member.name.as_str()).chain([config.node_name.as_str()]).collect();
-        let missing = config.bootstrap_expect.iter().filter(|name| !here.contains(name.as_str()));
-        let missing: Vec<&str> = missing.map(String::as_str).collect();
+        let mut present: BTreeSet<&str> = live_nodes(seen).map(|node| node.name.as_str()).collect();
+        present.insert(&config.node_name);
+        let expected = config.bootstrap_expect.iter().map(String::as_str);
+        let missing: Vec<&str> = expected.filter(|name| !present.contains(name)).collect();
         if !missing.is_empty() {
             return Formation::Wait(format!("{} to form a new cluster", missing.join(", ")));
         }
@@ -62,19 +62,22 @@ pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
     Formation::Wait("a node of a cluster".into())
 }
 
-/// Begins a cluster, but only after all join addresses have answered that they belong to none.
+/// Bootstraps a cluster, but only after all join addresses have responded that they belong to none.
 fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
-    let silent = config.join.iter().filter(|address| !seen.join.get(*address).is_some_and(|c| c.answered()));
-    let silent: Vec<&str> = silent.map(String::as_str).collect();
+    let has_responded = |address: &str| seen.join.get(address).is_some_and(|contact| contact.answered());
+    let silent: Vec<&str> = config.join.iter().map(String::as_str).filter(|address| !has_responded(address)).collect();
     if !silent.is_empty() {
         return Formation::Wait(format!("an answer from {}, which may belong to a cluster", silent.join(", ")));
     }
-    // A node that answered may begin a cluster only after gossip has told whether the others have one.
-    let answered = config.join.iter().filter_map(|address| seen.join.get(address)).flat_map(|c| c.found.values());
-    if answered.flatten().any(|id| *id != seen.me.node_id && seen.get(*id).is_none()) {
+
+    // A response has only the id of the node. Gossip must still report whether that node belongs to a cluster.
+    let contacts = config.join.iter().filter_map(|address| seen.join.get(address));
+    let mut node_ids = contacts.flat_map(|contact| contact.found.values().flatten());
+    if node_ids.any(|id| *id != seen.me.node_id && seen.get(*id).is_none()) {
         return Formation::Wait("gossip about the nodes that answered".into());
     }
-    // Neither node can win by a rule, because the other one may have decided before it heard of this one.
+
+    // Neither node can win by a rule, because the other one may have decided before it heard from this one.
     if let Some(other) = seen.others.values().find(|known| known.is_alive() && known.member.founder) {
         return Formation::Wait(format!(
             "{} to begin the cluster, because its settings say so, too; if it also waits, start only one node with \
@@ -82,28 +85,29 @@ fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
             other.member.name
         ));
     }
+
     if (config.founders_listen || seen.is_alone()) && now < listens_until(config, seen) {
         return Formation::Wait(format!("nodes of a cluster that know this node's address, for {LISTEN:?}"));
     }
     Formation::Begin
 }
 
-/// Which addresses this node has asked, and their answers, as text for people. Empty if there is none to ask.
+/// Which addresses this node has asked, and their responses, as human-readable text. Empty if there is none to ask.
 pub fn asked(config: &Config, seen: &Members) -> String {
-    let answers: Vec<String> =
-        config.join.iter().map(|address| format!("{address} ({})", answer(seen, address))).collect();
-    if answers.is_empty() { String::new() } else { format!("; asked {}", answers.join(", ")) }
+    let responses: Vec<String> =
+        config.join.iter().map(|address| format!("{address} ({})", describe_contact(seen, address))).collect();
+    if responses.is_empty() { String::new() } else { format!("; asked {}", responses.join(", ")) }
 }
 
-fn answer(seen: &Members, address: &str) -> String {
+fn describe_contact(seen: &Members, address: &str) -> String {
     let Some(contact) = seen.join.get(address) else { return "not asked yet".to_owned() };
     if let Some(error) = &contact.error {
         return format!("cannot resolve: {error}");
     }
     // A name may resolve to several addresses.
-    let mut answers: Vec<String> = contact.found.values().map(|found| describe(seen, *found)).collect();
-    answers.dedup();
-    if answers.is_empty() { "not asked yet".to_owned() } else { answers.join("; ") }
+    let mut responses: Vec<String> = contact.found.values().map(|found| describe(seen, *found)).collect();
+    responses.dedup();
+    if responses.is_empty() { "not asked yet".to_owned() } else { responses.join("; ") }
 }
 
 fn describe(seen: &Members, found: Option<u64>) -> String {
@@ -141,7 +145,7 @@ mod tests {
         }
     }
 
-    /// Node 1 sees these (node, cluster) pairs. The nodes in `silent` did not answer.
+    /// Node 1 sees these (node, cluster) pairs. The nodes in `silent` did not respond.
     fn seen(others: &[(u64, u128)], silent: &[u64]) -> (Config, Members) {
         let known = |(id, cluster)| Known { member: member(id, cluster), state: State::Alive, incarnation: 1 };
         let mut members = Members {
@@ -156,8 +160,8 @@ mod tests {
         config.bootstrap = false;
         for node_id in others.iter().map(|other| other.0).chain(silent.iter().copied()) {
             let address = format!("node-{node_id}:8401");
-            let answer = (!silent.contains(&node_id)).then_some(node_id);
-            let found = BTreeMap::from([(member(node_id, 0).gossip_addr, answer)]);
+            let response = (!silent.contains(&node_id)).then_some(node_id);
+            let found = BTreeMap::from([(member(node_id, 0).gossip_addr, response)]);
             members.join.insert(address.clone(), Contact { found, error: None });
             config.join.push(address);
         }
@@ -217,7 +221,8 @@ mod tests {
     async fn a_node_begins_no_cluster_while_another_one_may_begin_one() {
         for (bootstrap, expect) in [(true, vec![]), (false, vec!["node-1".to_owned(), "node-2".to_owned()])] {
             let (mut config, mut members) = seen(&[(2, 0)], &[]);
-            (config.bootstrap, config.bootstrap_expect) = (bootstrap, expect);
+            config.bootstrap = bootstrap;
+            config.bootstrap_expect = expect;
             members.others.get_mut(&2).unwrap().member.founder = true;
             assert!(waits(&config, &members, "node-2 to begin the cluster, because its settings say so, too"));
             members.others.get_mut(&2).unwrap().member.cluster_id = 7;
@@ -260,7 +265,8 @@ mod tests {
     fn listens_before_it_begins((mut config, members): (Config, Members)) {
         config.gossip_addr = Some(members.me.gossip_addr);
         for (bootstrap, expect) in [(true, vec![]), (false, vec!["node-1".to_owned()])] {
-            (config.bootstrap, config.bootstrap_expect) = (bootstrap, expect);
+            config.bootstrap = bootstrap;
+            config.bootstrap_expect = expect;
             assert!(waits(&config, &members, "that know this node's address, for 10s"));
             assert_eq!(decide(&config, &members, members.started + LISTEN), Formation::Begin);
         }

@@ -1,4 +1,4 @@
-//! Reads the keys of gossip from a file, and follows its changes.
+//! Reads the gossip keys from a file, and reloads them when it changes.
 
 use seedlog_gossip::{BadKeys, Keys};
 use seedlog_runtime::disk::Disk;
@@ -7,7 +7,7 @@ use seedlog_runtime::watched_files::{Unreadable, WatchedFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Why a file gives no keys.
+/// Why the key file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadKeyFile {
     #[error(transparent)]
@@ -16,14 +16,15 @@ pub enum BadKeyFile {
     Keys { path: PathBuf, error: BadKeys },
 }
 
-/// The keys in the file, now and after each change, for [`Config::gossip_keys`](crate::Config::gossip_keys). If the file
-/// is broken later, the old keys stay in use, and an error is logged.
+/// The keys in the file, now and after each change, for [`Config::gossip_keys`](crate::Config::gossip_keys). If the
+/// file is broken later, the old keys stay in use, and an error is logged.
 ///
 /// # Errors
-/// If the file cannot be read, or a line is no key.
+/// If the file cannot be read, or a line is not a valid key.
 pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
     let (mut file, read) = WatchedFiles::open(disk, vec![path.clone()]).await?;
     let (sender, keys) = watch::channel(parse(&path, &read)?);
+
     drop(seedlog_runtime::spawn(async move {
         loop {
             let read = file.changed().await.map_err(BadKeyFile::from);

@@ -24,9 +24,11 @@ pub struct Bound {
 impl Bound {
     pub async fn bind(config: &Config) -> Result<Bound, StartError> {
         let addr = config.rpc_addr;
-        let rpc = Listener::bind(addr).await;
-        let rpc = rpc.map_err(|error| StartError::Listen { what: "gRPC", addr, error })?;
-        let rpc = config.tls.iter().cloned().fold(rpc, Listener::with_tls);
+        let mut rpc = Listener::bind(addr).await.map_err(|error| StartError::Listen { what: "gRPC", addr, error })?;
+        if let Some(tls) = &config.tls {
+            rpc = rpc.with_tls(tls.clone());
+        }
+
         #[cfg(feature = "http")]
         let http = match config.http_addr {
             Some(addr) => {
@@ -47,32 +49,33 @@ impl Bound {
     /// The gRPC address that other nodes and clients use.
     pub fn advertised(&self, config: &Config) -> String {
         let rpc_addr = self.rpc.local_addr();
-        config.rpc_advertised.as_ref().map_or_else(
-            || rpc_addr.to_string(),
-            |host| match host.parse::<IpAddr>() {
-                // An IPv6 address needs brackets.
-                Ok(ip) => SocketAddr::new(ip, rpc_addr.port()).to_string(),
-                Err(_) => format!("{host}:{}", rpc_addr.port()),
-            },
-        )
+        let Some(host) = &config.rpc_advertised else { return rpc_addr.to_string() };
+        match host.parse::<IpAddr>() {
+            // An IPv6 address needs brackets.
+            Ok(ip) => SocketAddr::new(ip, rpc_addr.port()).to_string(),
+            Err(_) => format!("{host}:{}", rpc_addr.port()),
+        }
     }
 
     /// Serves `endpoints` until [`Listeners::closing`] is set.
     pub fn serve(self, endpoints: &Endpoints) -> Listeners {
         let closing = Stopping::default();
         let rpc_addr = self.rpc.local_addr();
-        let (services, stop) = (endpoints.services(), closing.clone());
+        let services = endpoints.services();
+        let stop = closing.clone();
         let rpc = self.rpc;
         #[cfg(feature = "http")]
         let rpc = match &self.tls_names {
             Some(names) => rpc.with_http(seedlog_server::http::on_tls_port(endpoints.stage(), rpc_addr, names)),
             None => rpc,
         };
+
         let rpc_task = seedlog_runtime::spawn(async move {
             if let Err(error) = rpc.serve_current(services, async move { stop.wait().await }).await {
                 tracing::error!(%error, "the gRPC server has stopped");
             }
         });
+
         #[cfg(feature = "http")]
         let (tasks, http_addr) = match self.http {
             Some(http) => {
@@ -83,7 +86,10 @@ impl Bound {
             None => (vec![rpc_task], None),
         };
         #[cfg(not(feature = "http"))]
-        let (tasks, http_addr) = (vec![rpc_task], None);
+        let tasks = vec![rpc_task];
+        #[cfg(not(feature = "http"))]
+        let http_addr = None;
+
         Listeners {
             rpc_addr,
             http_addr,
@@ -96,7 +102,7 @@ impl Bound {
 }
 
 /// Listeners that serve until `closing` is set. A stopping node sets it later than the signal that the services get: to
-/// transfer the leadership or leave the cluster, the node must answer its peers.
+/// transfer the leadership or leave the cluster, the node must respond to its peers.
 pub struct Listeners {
     pub rpc_addr: SocketAddr,
     pub http_addr: Option<SocketAddr>,

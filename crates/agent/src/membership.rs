@@ -1,5 +1,5 @@
-//! The tasks between gossip and Raft: the addresses of the peers, a second process with this node's id, the end of this
-//! node's request to join, and the feature level of the cluster.
+//! The background tasks that connect gossip and Raft. They update peer addresses, detect a second process with this
+//! node's id, withdraw the join request once the node is a member, and track the cluster's feature level.
 
 use crate::error::StartError;
 use crate::names;
@@ -9,8 +9,8 @@ use seedlog_raft::{Addresses, Node};
 use seedlog_runtime::{blocking, member_ips, select, watch};
 use std::sync::{Arc, Mutex};
 
-/// Tells Raft the addresses of its peers as gossip reports them, and the gRPC port from which addresses they call. Ends
-/// with the gossip.
+/// Passes the peer addresses that gossip reports to Raft, and to the gRPC listener, which recognizes peers by their IP
+/// address. Runs until gossip stops.
 pub async fn update_addresses(addresses: Addresses, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
     loop {
         let members = seen.borrow_and_update().clone();
@@ -18,7 +18,8 @@ pub async fn update_addresses(addresses: Addresses, cluster_id: u128, mut seen: 
         for known in ours().filter(|known| known.is_alive()) {
             addresses.set(known.member.node_id, &known.member.rpc_addr);
         }
-        // Also those of dead nodes, which may only be cut off.
+
+        // Include dead nodes, which may only be partitioned from this one.
         let all = ours().filter(|known| known.is_alive()).chain(ours().filter(|known| !known.is_alive()));
         member_ips::set(all.map(|known| (known.member.rpc_addr.clone(), known.member.gossip_addr.ip())));
         if seen.changed().await.is_err() {
@@ -54,6 +55,7 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
     if node.membership().committed_member().await.is_err() {
         return;
     }
+
     let noted = blocking(move || data_dir.lock().expect("no holder panics").note_member()).await;
     match noted {
         Ok(()) => {
@@ -79,18 +81,21 @@ pub async fn publish_level(node: Node, gossip: Gossip) {
 /// not from gossip.
 pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
-        let levels = {
+        let cluster_level = {
             let members = seen.borrow_and_update();
             let ours = members.others.values().filter(|known| known.member.cluster_id == cluster_id);
             ours.map(|known| known.member.cluster_level).max()
         };
-        if let Some(old) = levels.filter(|level| (1..FeatureLevel::FIRST.0).contains(level)) {
-            let first = FeatureLevel::FIRST;
+
+        let first = FeatureLevel::FIRST;
+        if let Some(old) = cluster_level.filter(|level| (1..first.0).contains(level)) {
             return node.fail(format!("the cluster has feature level {old}, and this version needs at least {first}"));
         }
-        if node.membership().supports_level(FeatureLevel(levels.unwrap_or_default())).is_err()
-            || seen.changed().await.is_err()
-        {
+        if node.membership().supports_level(FeatureLevel(cluster_level.unwrap_or_default())).is_err() {
+            return;
+        }
+
+        if seen.changed().await.is_err() {
             return;
         }
     }

@@ -1,7 +1,7 @@
-//! Two running nodes never have one name, because a new node replaces the dead voter of its name.
+//! Two running nodes must never share a name, because a new node replaces the dead voter with the same name.
 //!
-//! A new node neither begins nor joins a cluster while gossip reports another node of its name, and the leader does not
-//! add it. The other node may just have died, so the new node waits before it gives up.
+//! A new node neither bootstraps nor joins a cluster while gossip reports another node of its name, and the leader does
+//! not add it. The other node may just have died, so the new node waits before it gives up.
 
 use crate::error::StartError;
 use seedlog_gossip::{Member, Members};
@@ -11,24 +11,27 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Gossip notices a dead node in fewer seconds.
+/// Longer than gossip needs to detect a dead node.
 const CONFLICT_SECONDS: u32 = 15;
 
-/// The other live nodes with this node's name. A node at this node's own address has ended.
+/// The other nodes that gossip reports as alive.
+pub fn live_nodes(seen: &Members) -> impl Iterator<Item = &Member> {
+    seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member)
+}
+
+/// The other live nodes with this node's name. A node at this node's own address must have exited.
 pub fn namesakes(seen: &Members) -> impl Iterator<Item = &Member> {
-    let alive = seen.others.values().filter(|known| known.is_alive()).map(|known| &known.member);
-    alive.filter(|other| other.name == seen.me.name && other.gossip_addr != seen.me.gossip_addr)
+    live_nodes(seen).filter(|other| other.name == seen.me.name && other.gossip_addr != seen.me.gossip_addr)
 }
 
 /// The ids of the clusters to which the other live nodes belong.
 pub fn clusters(seen: &Members) -> BTreeSet<u128> {
-    let alive = seen.others.values().filter(|known| known.is_alive());
-    alive.map(|known| known.member.cluster_id).filter(|id| *id != 0).collect()
+    live_nodes(seen).map(|node| node.cluster_id).filter(|id| *id != 0).collect()
 }
 
-/// Returns an error if this node must leave its name to another one, and `Ok` once this node is a member.
+/// Returns an error if another node has a better claim to this node's name, and `Ok` once this node is a member.
 pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError> {
-    // A member keeps its name, and then a node that has chosen its cluster.
+    // The lowest rank keeps the name: members come first, then nodes that have chosen their cluster.
     let rank = |node: &Member| (node.joining, node.cluster_id == 0, node.node_id);
     // The seconds are counted, because a paused process learns nothing from gossip.
     let mut seconds = 0;
@@ -37,6 +40,7 @@ pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError
         if !members.me.joining {
             return Ok(());
         }
+
         // The namesake may belong to another cluster, and the operator must not stop it.
         let is_ambiguous = members.me.cluster_id == 0 && clusters(&members).len() > 1;
         match namesakes(&members).find(|other| !is_ambiguous && rank(other) < rank(&members.me)) {
@@ -53,7 +57,8 @@ pub async fn check(seen: watch::Receiver<Arc<Members>>) -> Result<(), StartError
 /// Why a member that was started with the new name `name` must stop: another member has this name.
 pub fn check_new_name(status: &Status, name: &str) -> Result<(), String> {
     let renamed = status.members.iter().find(|member| member.node_id == status.node_id && member.name != name);
-    match (renamed, status.members.iter().find(|member| member.name == name)) {
+    let owner = status.members.iter().find(|member| member.name == name);
+    match (renamed, owner) {
         (Some(own), Some(other)) => Err(format!(
             "the member {:016x} has the name {name:?}: start this node as {:?} again, or with an unused name",
             other.node_id, own.name

@@ -1,4 +1,5 @@
-//! The data directory of a new cluster that goes on with the log of an old one, after a lost majority or from a backup.
+//! The data directory of a new cluster that continues with the log of an old one, after a lost majority or from a
+//! backup.
 
 use crate::ids::{new_cluster_id, new_node_id};
 use seedlog_log::{DataDir, Identity, OpenError};
@@ -8,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A data directory that is being prepared: [`NewCluster::begin`], then copy or write the log to
-/// [`NewCluster::log_dir`], then [`NewCluster::found`]. No node starts in the directory before that, also after a crash:
-/// the start says that the directory is incomplete.
+/// [`NewCluster::log_dir`], then [`NewCluster::found`]. No node starts in the directory before that, also after a
+/// crash: the start says that the directory is incomplete.
 ///
-/// The cluster and its only node get new ids. Nodes of different clusters do not accept each other's calls, so a node of
-/// the old cluster that still runs can neither change the new one nor join it.
+/// The cluster and its only node get new ids. Nodes of different clusters do not accept each other's calls, so a node
+/// of the old cluster that still runs can neither change the new one nor join it.
 ///
 /// All functions block.
 pub struct NewCluster {
@@ -41,11 +42,13 @@ impl NewCluster {
     /// # Errors
     /// If a file cannot be read or written.
     pub fn copy_log(&self, from: &Path) -> Result<(), OpenError> {
-        let (from, to) = (DataDir::group_dir_of(from), self.log_dir());
+        let from = DataDir::group_dir_of(from);
+        let to = self.log_dir();
         let io = |what, path: &Path| {
             let path = path.to_owned();
             move |error| OpenError::Io { what, path, error }
         };
+
         for name in self.disk.list(&from).map_err(io("list", &from))? {
             let file = from.join(&name);
             self.disk.copy(&file, &to.join(&name)).map_err(io("copy", &file))?;
@@ -53,9 +56,9 @@ impl NewCluster {
         self.disk.sync_dir(&to).map_err(io("sync", &to))
     }
 
-    /// Makes the node of this directory the first and only voter of the new cluster. The log's records keep their offsets
-    /// and times; the trim point, the retention and the producers stay, too. The next start of a node in the directory
-    /// needs no flag that begins a cluster.
+    /// Makes the node of this directory the first and only voter of the new cluster. The log's records keep their
+    /// offsets and times; the trim point, the retention and the producers stay, too. The next start of a node in the
+    /// directory needs no flag that bootstraps a cluster.
     ///
     /// The membership shows the node under `node_name` and `rpc_addr` until it starts with others.
     ///

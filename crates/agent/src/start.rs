@@ -1,9 +1,9 @@
-//! Starts a node step by step. Its ports answer from the beginning: first with the reason why the node does not serve
-//! yet, and then with the log.
+//! Node startup. [`start`] binds the ports, and [`start_node`] brings up gossip, Raft and the API behind them. Until
+//! then, the ports respond with the reason why the node is not ready.
 
 use crate::autopilot;
 use crate::config::{BATCH_OVERHEAD_BYTES, Config};
-use crate::data_dir::{open_data_dir, open_if_known};
+use crate::data_dir::{open_data_dir, open_if_exists};
 use crate::error::StartError;
 use crate::formation::{self, Formation};
 use crate::gossip_view::gossip_view;
@@ -14,23 +14,40 @@ use crate::membership::{
 };
 use crate::names;
 use seedlog_gossip::{Gossip, Member};
-use seedlog_log::{DataDir, FeatureLevel, Identity};
+use seedlog_log::{DataDir, FeatureLevel, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
-use seedlog_runtime::{clock, select, watch};
+use seedlog_runtime::{blocking, clock, select, spawn, watch};
 use seedlog_server::{Endpoints, GossipView, Service, Stopping};
 use std::convert::Infallible;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 
 pub struct Started {
-    pub identity: Identity,
     pub listeners: Listeners,
     pub stopping: Stopping,
+    pub running: RunningNode,
+}
+
+pub struct RunningNode {
+    pub identity: Identity,
     pub node: Node,
     pub gossip: Option<Gossip>,
     pub data_dir: Arc<Mutex<DataDir>>,
+}
+
+/// The cluster that a new node will belong to.
+struct ChosenCluster {
+    id: u128,
+    /// The cluster already exists. Otherwise this node bootstraps it.
+    exists: bool,
+}
+
+impl ChosenCluster {
+    fn bootstrap() -> ChosenCluster {
+        ChosenCluster { id: new_cluster_id(), exists: false }
+    }
 }
 
 /// Returns None if `stop` completes first.
@@ -40,157 +57,107 @@ pub async fn start(
     stop: impl Future<Output = ()>,
 ) -> Result<Option<Started>, StartError> {
     config.check()?;
+
     // Open the data directory before binding any port, so that a second process on the same directory gets an error
     // about the directory and not about a port. Create a new directory only after everything that may fail early.
     let mut stop = std::pin::pin!(stop);
-    let opened = select! {
-        opened = open_if_known(&config, disk.clone()) => opened?,
+    let data_dir = select! {
+        opened = open_if_exists(&config, disk.clone()) => opened?,
         () = &mut stop => return Ok(None),
     };
+
     let bound = Bound::bind(&config).await?;
-    let socket = match config.gossip_addr {
-        Some(addr) => {
-            let socket = Socket::bind(addr).await;
-            Some(socket.map_err(|error| StartError::Listen { what: "gossip", addr, error })?)
-        }
-        None => None,
-    };
+    let socket = bind_gossip(&config).await?;
     let advertised = bound.advertised(&config);
     let stopping = Stopping::default();
     let endpoints = Endpoints::new(&advertised, "it is opening its data directory", config.acl.clone());
     let listeners = bound.serve(&endpoints);
-    let services_stop = stopping.clone();
-    let started = select! {
-        started = start_node(&config, disk, opened, socket, &advertised, endpoints, services_stop) => started.map(Some),
-        () = stop => Ok(None),
+
+    let starting = start_node(&config, disk, data_dir, socket, &advertised, endpoints, stopping.clone());
+    let result = select! {
+        result = starting => Some(result),
+        () = stop => None,
     };
-    match started {
-        Ok(Some((identity, node, gossip, data_dir))) => {
-            let (rpc_addr, http_addr) = (listeners.rpc_addr, listeners.http_addr);
-            let http = http_addr.map_or_else(String::new, |addr| format!(", HTTP on {addr}"));
-            let (name, node_id, dir) = (&config.node_name, identity.node_id, config.data_dir.display());
-            tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{http}; data in {dir}");
-            Ok(Some(Started { identity, listeners, stopping, node, gossip, data_dir }))
+
+    match result {
+        Some(Ok(running)) => {
+            log_started(&config, running.identity.node_id, &listeners);
+            Ok(Some(Started { listeners, stopping, running }))
         }
-        not_started => {
+        Some(Err(error)) => {
             listeners.stop().await;
-            not_started.map(|_| None)
+            Err(error)
+        }
+        None => {
+            listeners.stop().await;
+            Ok(None)
         }
     }
 }
-
-type StartedNode = (Identity, Node, Option<Gossip>, Arc<Mutex<DataDir>>);
 
 async fn start_node(
     config: &Config,
     disk: Arc<dyn Disk>,
-    opened: Option<DataDir>,
-    socket: Option<Socket>,
+    existing_dir: Option<DataDir>,
+    gossip_socket: Option<Socket>,
     advertised: &str,
     endpoints: Endpoints,
     stopping: Stopping,
-) -> Result<StartedNode, StartError> {
-    let mut data_dir = match opened {
+) -> Result<RunningNode, StartError> {
+    let mut data_dir = match existing_dir {
         Some(data_dir) => data_dir,
         None => open_data_dir(config, disk.clone()).await?,
     };
-    let gossip = match socket {
+    let gossip = match gossip_socket {
         Some(socket) => Some(start_gossip(config, &data_dir, socket, advertised)?),
         None => None,
     };
-    // If the first start was interrupted after the node had chosen a cluster id, this start begins that cluster.
-    let mut begins = config.may_begin() && !data_dir.has_joined();
-    if data_dir.identity().cluster_id == 0 {
-        let joined = match &gossip {
-            Some(gossip) => select! {
-                found = find_cluster(config, gossip, &endpoints) => found?,
-                Err(taken) = names::check(gossip.members()) => return Err(taken),
-            },
-            None if config.bootstrap => None,
-            None => return Err(StartError::nothing_to_join(config)),
-        };
-        begins = joined.is_none();
-        let cluster_id = joined.unwrap_or_else(new_cluster_id);
-        let set = move || data_dir.set_cluster(cluster_id, joined.is_some()).map(|()| data_dir);
-        data_dir = seedlog_runtime::blocking(set).await?;
+
+    let has_cluster = data_dir.identity().cluster_id != 0;
+    let bootstrap = if has_cluster {
+        // If the first start was interrupted after it had generated the cluster id, this one completes the bootstrap.
+        config.may_bootstrap() && !data_dir.has_joined()
+    } else {
+        let cluster = choose_cluster(config, gossip.as_ref(), &endpoints).await?;
+        data_dir = update_data_dir(data_dir, move |dir| dir.set_cluster(cluster.id, cluster.exists)).await?;
         if let Some(gossip) = &gossip {
-            gossip.set_cluster_id(cluster_id);
+            gossip.set_cluster_id(cluster.id);
         }
-    }
-    endpoints.set_starting_reason("it is reading its log".to_owned());
+        !cluster.exists
+    };
     let identity = data_dir.identity();
-    let mut node_config = node_config(config, identity, advertised.to_owned());
-    node_config.bootstrap = begins;
-    node_config.log.create &= !data_dir.has_log();
-    let context = StartContext {
-        hears: gossip.is_some(),
-        was_member: data_dir.was_member(),
-        counters: endpoints.counters().clone(),
-        ..StartContext::default()
-    };
-    if let Some(gossip) = &gossip {
-        let updating = update_addresses(context.addresses.clone(), identity.cluster_id, gossip.members());
-        drop(seedlog_runtime::spawn(updating));
-    }
-    let repairing = context.repairing.subscribe();
-    let node = select! {
-        node = Node::start_in_context(disk, data_dir.group_dir(), node_config, context) => node?,
-        never = show_repair(&endpoints, repairing) => match never {},
-    };
-    // The first start was interrupted after it had created the log and before it had begun the cluster.
-    if !begins && node.membership().is_pristine() && gossip.is_none() {
+
+    endpoints.set_starting_reason("it is reading its log".to_owned());
+    let node_config = node_config(config, &data_dir, advertised, bootstrap);
+    let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints).await?;
+    if !bootstrap && node.membership().is_pristine() && gossip.is_none() {
+        // The first start created the log, but was interrupted before it bootstrapped the cluster.
         node.shutdown().await;
         return Err(StartError::nothing_to_join(config));
     }
-    let data_dir = seedlog_runtime::blocking(move || data_dir.note_log().map(|()| data_dir)).await?;
-    let data_dir = Arc::new(Mutex::new(data_dir));
-    drop(seedlog_runtime::spawn(note_member(node.clone(), data_dir.clone(), gossip.clone())));
-    if let Some(gossip) = &gossip {
-        let (seen, grace) = (gossip.members(), config.dead_server_grace);
-        drop(seedlog_runtime::spawn(autopilot::run(node.clone(), seen, grace)));
-        drop(seedlog_runtime::spawn(watch_for_copies(node.clone(), gossip.members())));
-        drop(seedlog_runtime::spawn(stop_if_name_taken(node.clone(), gossip.members())));
-        drop(seedlog_runtime::spawn(publish_level(node.clone(), gossip.clone())));
-        drop(seedlog_runtime::spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
-    }
-    let gossip_view: seedlog_server::Gossip = match &gossip {
-        Some(gossip) => {
-            let (members, count) = (gossip.members(), gossip.counter());
-            Box::new(move || gossip_view(&members.borrow(), count()))
-        }
-        None => Box::new(GossipView::default),
-    };
-    let (limits, acl, advertised) = (config.limits.clone(), config.acl.clone(), advertised.to_owned());
-    let service = Service::new(node.clone(), identity.cluster_id, advertised, limits, stopping, gossip_view, acl)
-        .with_program(config.program.clone())
-        .with_auto_create_topics(config.auto_create_topics)
-        .with_kafka_partitions(config.kafka_partitions)
-        .with_client_addrs(config.client_addrs.clone());
-    endpoints.open(service, |services| seedlog_raft::add_peer_service(services, node.clone()));
-    Ok((identity, node, gossip, data_dir))
+
+    let data_dir = update_data_dir(data_dir, DataDir::note_log).await?;
+    let running = RunningNode { identity, node, gossip, data_dir: Arc::new(Mutex::new(data_dir)) };
+    spawn_membership_tasks(config, &running);
+
+    let service = api_service(config, &running, advertised, stopping);
+    endpoints.open(service, |services| seedlog_raft::add_peer_service(services, running.node.clone()));
+    Ok(running)
 }
 
-/// While the node repairs its log, shows the progress to clients, and serves its sound entries to peers.
-async fn show_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Option<Repairing>>) -> Infallible {
-    loop {
-        let shown = repairing.borrow_and_update().clone();
-        if let Some(repairing) = shown {
-            endpoints.set_starting_reason(repairing.about.clone());
-            endpoints.serve_while_starting(|services| seedlog_raft::add_entries_service(services, &repairing));
-        }
-        if repairing.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
+async fn bind_gossip(config: &Config) -> Result<Option<Socket>, StartError> {
+    let Some(addr) = config.gossip_addr else { return Ok(None) };
+    let socket = Socket::bind(addr).await.map_err(|error| StartError::Listen { what: "gossip", addr, error })?;
+    Ok(Some(socket))
 }
 
-/// Starts this node's gossip.
 fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &str) -> Result<Gossip, StartError> {
     let Identity { cluster_id, node_id } = data_dir.identity();
     let mut gossip_addr = socket.local_addr();
     if let Some(ip) = config.gossip_advertised {
         gossip_addr.set_ip(ip);
     }
+
     let me = Member {
         node_id,
         name: config.node_name.clone(),
@@ -198,22 +165,38 @@ fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &
         gossip_addr,
         cluster_id,
         joining: !data_dir.was_member(),
-        founder: config.may_begin(),
+        founder: config.may_bootstrap(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         level: config.level.0,
         cluster_level: FeatureLevel::FIRST.0,
     };
-    let (join, keys) = (config.join.clone(), config.gossip_keys.clone());
+    let join = config.join.clone();
+    let keys = config.gossip_keys.clone();
     let config = seedlog_gossip::Config { join, keys, ..seedlog_gossip::Config::new(me) };
     Ok(Gossip::start(socket, config)?)
 }
 
-/// Waits until it is clear which cluster this node belongs to. Returns the id of the cluster to join, or None if this
-/// node is to begin one. Meanwhile, clients are told what the node waits for.
+async fn choose_cluster(
+    config: &Config,
+    gossip: Option<&Gossip>,
+    endpoints: &Endpoints,
+) -> Result<ChosenCluster, StartError> {
+    match gossip {
+        Some(gossip) => select! {
+            found = find_cluster(config, gossip, endpoints) => found,
+            Err(name_taken) = names::check(gossip.members()) => Err(name_taken),
+        },
+        None if config.bootstrap => Ok(ChosenCluster::bootstrap()),
+        None => Err(StartError::nothing_to_join(config)),
+    }
+}
+
+/// Waits until gossip shows whether this node should join a cluster or bootstrap one. Meanwhile, clients are told what
+/// the node is waiting for.
 ///
 /// # Errors
 /// [`StartError::Copied`].
-async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -> Result<Option<u128>, StartError> {
+async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -> Result<ChosenCluster, StartError> {
     let mut seen = gossip.members();
     let mut logged = String::new();
     loop {
@@ -221,10 +204,12 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
         if let Some(gossip_addr) = members.copy {
             return Err(StartError::Copied { gossip_addr });
         }
-        let (now, listens_until) = (clock::now(), formation::listens_until(config, &members));
+
+        let now = clock::now();
+        let listens_until = formation::listens_until(config, &members);
         match formation::decide(config, &members, now) {
-            Formation::Begin => return Ok(None),
-            Formation::Join(cluster_id) => return Ok(Some(cluster_id)),
+            Formation::Begin => return Ok(ChosenCluster::bootstrap()),
+            Formation::Join(id) => return Ok(ChosenCluster { id, exists: true }),
             Formation::Wait(what) => {
                 if what != logged {
                     tracing::info!("this node belongs to no cluster yet; it waits for {what}");
@@ -234,6 +219,7 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
                 logged = what;
             }
         }
+
         select! {
             changed = seen.changed() => if changed.is_err() {
                 std::future::pending::<()>().await;
@@ -243,13 +229,32 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
     }
 }
 
-fn node_config(config: &Config, identity: Identity, rpc_addr: String) -> NodeConfig {
+/// Runs `update` on a blocking thread, and hands the directory back.
+async fn update_data_dir(
+    mut data_dir: DataDir,
+    update: impl FnOnce(&mut DataDir) -> Result<(), OpenError> + Send + 'static,
+) -> Result<DataDir, OpenError> {
+    blocking(move || {
+        update(&mut data_dir)?;
+        Ok(data_dir)
+    })
+    .await
+}
+
+fn node_config(config: &Config, data_dir: &DataDir, rpc_addr: &str, bootstrap: bool) -> NodeConfig {
+    let identity = data_dir.identity();
+    let mut log = config.log.clone();
+    if data_dir.has_log() {
+        // A log that has disappeared must not be replaced by an empty one.
+        log.create = false;
+    }
+
     NodeConfig {
-        log: config.log.clone(),
+        log,
+        bootstrap,
         level: config.level,
         founders: config.bootstrap_expect.clone(),
         heartbeat: config.heartbeat,
-        // See [`BATCH_OVERHEAD_BYTES`].
         produce_bytes_max: config.limits.batch_bytes_max + BATCH_OVERHEAD_BYTES as usize,
         in_flight_bytes_max: config.in_flight_bytes_max,
         reserve_bytes: config.reserve_bytes,
@@ -262,4 +267,87 @@ fn node_config(config: &Config, identity: Identity, rpc_addr: String) -> NodeCon
         tracer: config.tracer.clone(),
         ..NodeConfig::new(identity.node_id, identity.cluster_id, rpc_addr)
     }
+}
+
+/// Opens the log, repairs it if necessary, and starts Raft.
+async fn start_raft(
+    disk: Arc<dyn Disk>,
+    data_dir: &DataDir,
+    config: NodeConfig,
+    gossip: Option<&Gossip>,
+    endpoints: &Endpoints,
+) -> Result<Node, seedlog_raft::StartError> {
+    let context = StartContext {
+        hears: gossip.is_some(),
+        was_member: data_dir.was_member(),
+        counters: endpoints.counters().clone(),
+        ..StartContext::default()
+    };
+
+    // A repair needs the peer addresses before Raft is running.
+    if let Some(gossip) = gossip {
+        let cluster_id = data_dir.identity().cluster_id;
+        drop(spawn(update_addresses(context.addresses.clone(), cluster_id, gossip.members())));
+    }
+
+    let repairing = context.repairing.subscribe();
+    select! {
+        started = Node::start_in_context(disk, data_dir.group_dir(), config, context) => started,
+        never = show_repair(endpoints, repairing) => match never {},
+    }
+}
+
+/// While the node repairs its log, shows the progress to clients, and serves its intact entries to peers.
+async fn show_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Option<Repairing>>) -> Infallible {
+    loop {
+        let current = repairing.borrow_and_update().clone();
+        if let Some(repair) = current {
+            endpoints.set_starting_reason(repair.about.clone());
+            endpoints.serve_while_starting(|services| seedlog_raft::add_entries_service(services, &repair));
+        }
+
+        if repairing.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
+    let RunningNode { identity, node, gossip, data_dir } = running;
+    drop(spawn(note_member(node.clone(), data_dir.clone(), gossip.clone())));
+
+    let Some(gossip) = gossip else { return };
+    drop(spawn(autopilot::run(node.clone(), gossip.members(), config.dead_server_grace)));
+    drop(spawn(watch_for_copies(node.clone(), gossip.members())));
+    drop(spawn(stop_if_name_taken(node.clone(), gossip.members())));
+    drop(spawn(publish_level(node.clone(), gossip.clone())));
+    drop(spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
+}
+
+/// The service behind the gRPC, HTTP and Kafka handlers.
+fn api_service(config: &Config, running: &RunningNode, advertised: &str, stopping: Stopping) -> Service {
+    let gossip: seedlog_server::Gossip = match &running.gossip {
+        Some(gossip) => {
+            let members = gossip.members();
+            let read_counters = gossip.counter();
+            Box::new(move || gossip_view(&members.borrow(), read_counters()))
+        }
+        None => Box::new(GossipView::default),
+    };
+
+    let node = running.node.clone();
+    let cluster_id = running.identity.cluster_id;
+    Service::new(node, cluster_id, advertised.to_owned(), config.limits.clone(), stopping, gossip, config.acl.clone())
+        .with_program(config.program.clone())
+        .with_auto_create_topics(config.auto_create_topics)
+        .with_kafka_partitions(config.kafka_partitions)
+        .with_client_addrs(config.client_addrs.clone())
+}
+
+fn log_started(config: &Config, node_id: u64, listeners: &Listeners) {
+    let name = &config.node_name;
+    let rpc_addr = listeners.rpc_addr;
+    let http = listeners.http_addr.map(|addr| format!(", HTTP on {addr}")).unwrap_or_default();
+    let dir = config.data_dir.display();
+    tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{http}; data in {dir}");
 }

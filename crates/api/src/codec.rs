@@ -60,8 +60,8 @@ impl<U: Message + Default> Decoder for CheckingDecoder<U> {
     }
 }
 
-/// The memory that the fields of a message may take. Each field with a length counts as a nested message, since only the
-/// decoder knows which ones are. Stops at the first byte that cannot be decoded.
+/// The memory that the fields of a message may take. Each field with a length counts as a nested message, since only
+/// the decoder knows which ones are. Stops at the first byte that cannot be decoded.
 fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
     const VARINT: u64 = 0;
     const FIXED_64: u64 = 1;
@@ -77,7 +77,7 @@ fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
                 Ok(_) => 0,
                 Err(_) => break,
             },
-            // The decoder skips an unknown group, and goes on behind it.
+            // The decoder skips an unknown group, and continues behind it.
             GROUP_START | GROUP_END => 0,
             FIXED_64 => 8,
             FIXED_32 => 4,

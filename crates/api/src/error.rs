@@ -59,7 +59,7 @@ errors! {
     /// The group has members, or would exceed a limit. `what` names the value and the limit.
     #[error("the group {name:?} refuses this: {what}")]
     GroupRefused { name: String, what: String } = "GROUP_REFUSED", FailedPrecondition, 412;
-    /// The group has gone on without the member that sent the commit.
+    /// The group has continued without the member that sent the commit.
     #[error("the group {name:?} refuses the commit: {what}")]
     StaleMember { name: String, what: String } = "STALE_MEMBER", Aborted, 409;
     #[error("expected offset {expected}, the next offset is {next}")]
@@ -72,7 +72,7 @@ errors! {
     SequenceGap { sequence: u64, expected: u64 } = "SEQUENCE_GAP", FailedPrecondition, 412;
     #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
     EpochTooOld { epoch: u64, current: u64 } = "EPOCH_TOO_OLD", FailedPrecondition, 412;
-    /// Nothing was appended now. The log may have the records from an earlier try.
+    /// Nothing was appended now. The log may have the records from an earlier attempt.
     #[error(
         "the log does not know the producer {id}: this cluster did not register it, or newer producers have taken \
          its place. The log remembers about 20,000 pairs of producer and partition"
@@ -85,11 +85,11 @@ errors! {
     /// the request. Nothing was written.
     #[error("this node is not ready: {what}")]
     NotReady { what: String } = "NOT_READY", Unavailable, 503;
-    /// The call names another cluster than the node's. Offsets and producers of one cluster mean nothing in another
-    /// one, also if that one was restored from a backup. Nothing was read or written.
+    /// The call names a different cluster than the node's. Offsets and producers of one cluster mean nothing in another
+    /// one, even if that one was restored from a backup. Nothing was read or written.
     #[error("another cluster answers: this node belongs to {cluster}, and the expected cluster is {expected_cluster}")]
     OtherCluster { expected_cluster: String, cluster: String } = "OTHER_CLUSTER", FailedPrecondition, 412;
-    /// The node does not serve yet. Nothing was written.
+    /// The node is still starting. Nothing was written.
     #[error("this node does not serve yet: {what}")]
     Starting { what: String } = "STARTING", Unavailable, 503;
     /// The requested records are damaged on this node, which is repairing them. Other nodes have them.
@@ -98,7 +98,7 @@ errors! {
     /// The node is stopping. Nothing was written.
     #[error("this node is shutting down; try another one")]
     ShuttingDown = "SHUTTING_DOWN", Unavailable, 503;
-    /// The node lost track of the request while it was under way: it may have been written, may be written later, or
+    /// The node lost track of the request while it was in progress: it may have been written, may be written later, or
     /// never.
     #[error("the outcome is unknown: the request may or may not have been written")]
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, 503;
@@ -166,9 +166,9 @@ impl ApiError {
         )
     }
 
-    /// Whether the log accepts no further records of this producer, whatever they contain: another producer has the same
-    /// id or a higher fencing token. The log checks this when it appends a batch, so it may already have accepted later
-    /// batches.
+    /// Whether the log accepts no further records of this producer, whatever they contain: another producer has the
+    /// same id or a higher fencing token. The log checks this when it appends a batch, so it may already have accepted
+    /// later batches.
     pub fn is_final_for_the_producer(&self) -> bool {
         use ApiError::*;
         matches!(
@@ -220,7 +220,7 @@ impl ApiError {
         ApiError::from_details(status.details())
     }
 
-    /// The error inside an answer of a produce stream. None in the same cases as for [`ApiError::from_status`].
+    /// The error inside a response of a produce stream. None in the same cases as for [`ApiError::from_status`].
     pub fn from_stream_error(error: &StreamError) -> Option<ApiError> {
         ApiError::from_details(&error.details)
     }

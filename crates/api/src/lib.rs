@@ -12,14 +12,14 @@ mod topic_limits;
 pub use declare::Fact;
 pub use error::ApiError;
 
-/// The metadata key with which a follower names the leader in its answers: `ID@HOST:PORT`.
+/// The metadata key with which a follower names the leader in its responses: `ID@HOST:PORT`.
 pub const LEADER: &str = "seedlog-leader";
 
 /// The metadata of a request, or its HTTP header, with the id of the cluster that the caller expects: 32 hex digits. A
-/// node of another cluster answers with [`ApiError::OtherCluster`].
+/// node of another cluster responds with [`ApiError::OtherCluster`].
 pub const CLUSTER: &str = "seedlog-cluster";
 
-/// The binary metadata of an answer to `GetServers` for a caller without rights: why the node refuses all other
+/// The binary metadata of a response to `GetServers` for a caller without rights: why the node refuses all other
 /// calls.
 pub const REFUSAL: &str = "seedlog-refusal-bin";
 
@@ -60,10 +60,11 @@ pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "
 /// The compiled protos of the calls between nodes.
 pub const PEER_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/raft.bin"));
 
-/// The most headers of one record. An empty header has two bytes in the log, and takes 56 in the memory of each reader.
+/// The maximum number of headers of one record. An empty header has two bytes in the log, and takes 56 in the memory of
+/// each reader.
 pub const HEADERS_MAX: usize = 1000;
 
-/// The most records and headers in one request. Each takes far more memory than its bytes in the request.
+/// The maximum number of records and headers in one request. Each takes far more memory than its bytes in the request.
 pub const ELEMENTS_MAX: usize = 1 << 16;
 
 #[cfg(test)]

@@ -20,7 +20,9 @@ pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Bat
         if record.tombstone && !record.value.is_empty() {
             return Err(ApiError::Malformed { what: format!("record {index} is a tombstone, and has a value") });
         }
-        let (time, key) = (record.timestamp_ms.unwrap_or(now_ms as i64), record.key.as_deref());
+
+        let time = record.timestamp_ms.unwrap_or(now_ms as i64);
+        let key = record.key.as_deref();
         let value = (!record.tombstone).then_some(&record.value[..]);
         let headers = record.headers.iter().map(|header| (&*header.name, Some(&header.value[..])));
         if record.r#type == 0 {
@@ -66,11 +68,13 @@ impl StoredBatch {
             tombstone: record.value.is_none(),
             ..Record::default()
         };
+
         let header = |(name, value): seedlog_records::Header<'_>| Header {
             name: name.to_owned(),
             value: keep(value.unwrap_or_default()),
         };
         out.headers.extend(record.headers.map(header));
+
         // `encode` writes the type last, and without a sign or leading zeros. All other headers belong to the client.
         let last = out.headers.last().filter(|last| last.name == TYPE && matches!(last.value[..], [b'1'..=b'9', ..]));
         if let Some(kind) = last.and_then(|last| str::from_utf8(&last.value).ok()?.parse().ok()) {

@@ -13,10 +13,10 @@ use seedlog_log::format::crc32c;
 use seedlog_log::{CHECKPOINTS_PER_SEGMENT, Checkpoint, Entry, FeatureLevel, Outcome, put_frame, take_frames};
 
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
-/// The usual size of a chunk. The next backup reads the last chunk again, to go on from its state.
+/// The usual size of a chunk. The next backup reads the last chunk again, to continue from its state.
 const CHUNK_BYTES: usize = 32 << 20;
 
-/// Entries of the log, and the fold before and after them.
+/// Log entries, and the state before and after them.
 pub struct Chunk {
     pub before: Checkpoint,
     pub entries: Vec<Entry>,
@@ -24,17 +24,24 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// The entries, each with what the fold did with it.
+    /// The entries, each with the outcome of applying it.
     pub fn outcomes(&self) -> impl Iterator<Item = (&Entry, Outcome)> {
-        let mut fold = self.before.clone();
-        self.entries.iter().map(move |entry| (entry, fold.apply(entry).expect("it was applied before")))
+        let mut checkpoint = self.before.clone();
+        self.entries.iter().map(move |entry| (entry, checkpoint.apply(entry).expect("it was applied before")))
     }
 
     /// Removes the first entry after which `is_past` is true, and all later ones.
     pub fn end_before(&mut self, mut is_past: impl FnMut(&Checkpoint) -> bool) {
-        let mut fold = self.before.clone();
-        let kept = self.entries.iter().take_while(|entry| fold.apply(entry).is_ok() && !is_past(&fold)).count();
+        let mut checkpoint = self.before.clone();
+        let mut kept = 0;
+        for entry in &self.entries {
+            if checkpoint.apply(entry).is_err() || is_past(&checkpoint) {
+                break;
+            }
+            kept += 1;
+        }
         self.entries.truncate(kept);
+
         self.after = self.before.clone();
         for entry in &self.entries {
             self.after.apply(entry).expect("it was applied before");
@@ -66,7 +73,7 @@ impl NewChunk {
     }
 
     /// # Errors
-    /// As [`follow`].
+    /// As [`apply_next`].
     pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, String> {
         let outcome = apply_next(&mut self.after, &entry)?;
         // An entry that the node had in memory comes with the time of its leader's clock.
@@ -78,7 +85,8 @@ impl NewChunk {
     /// The chunk as a file.
     pub fn finish(self) -> (ChunkInfo, Bytes) {
         let bytes = self.bytes.freeze();
-        let (file, after) = (file_name(self.before.index, &bytes), Position::from(&self.after));
+        let file = file_name(self.before.index, &bytes);
+        let after = Position::from(&self.after);
         (ChunkInfo { file, bytes: bytes.len() as u64, before: self.before, after }, bytes)
     }
 }
@@ -91,14 +99,16 @@ fn file_name(first_index: u64, bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// If the entry does not follow the last one, does not decode, or belongs to a later version.
-fn apply_next(fold: &mut Checkpoint, entry: &Entry) -> Result<Outcome, String> {
+fn apply_next(checkpoint: &mut Checkpoint, entry: &Entry) -> Result<Outcome, String> {
     let id = entry.id;
-    if id.index != fold.next_index() || fold.last.is_some_and(|last| last.term > id.term) {
-        let last = fold.last.map_or_else(|| "the start of the log".to_owned(), |last| format!("entry {last}"));
+    if id.index != checkpoint.next_index() || checkpoint.last.is_some_and(|last| last.term > id.term) {
+        let last = checkpoint.last.map_or_else(|| "the start of the log".to_owned(), |last| format!("entry {last}"));
         return Err(format!("entry {id} does not follow {last}"));
     }
-    let outcome = fold.apply(entry).map_err(|error| format!("entry {id}: {error}"))?;
-    check_level(fold.state.level).map(|()| outcome)
+
+    let outcome = checkpoint.apply(entry).map_err(|error| format!("entry {id}: {error}"))?;
+    check_level(checkpoint.state.level)?;
+    Ok(outcome)
 }
 
 /// # Errors
@@ -139,15 +149,19 @@ impl ChunkInfo {
         if file_name(self.before.index, &bytes) != self.file {
             return Err("it does not match the checksum in its name".to_owned());
         }
+
         let other = || "it is another kind of file".to_owned();
         let body = bytes.strip_prefix(&MAGIC).ok_or_else(other)?;
         bytes.advance(bytes.len() - body.len());
         let length = bytes.try_get_u32_le().map_err(|_| other())? as usize;
         let before = decode_checkpoint(bytes.get(..length).ok_or_else(other)?)?;
         let entries = take_frames(bytes.slice(length..))?;
+
         let mut after = before.clone();
-        entries.iter().try_for_each(|entry| apply_next(&mut after, entry).map(drop))?;
-        if (Position::from(&before), Position::from(&after)) != (self.before, self.after) {
+        for entry in &entries {
+            apply_next(&mut after, entry)?;
+        }
+        if Position::from(&before) != self.before || Position::from(&after) != self.after {
             return Err("the manifest describes other entries".to_owned());
         }
         Ok(Chunk { before, entries, after })

@@ -38,7 +38,7 @@ pub enum Error {
         backup_end.saturating_sub(1)
     )]
     Diverged { backup_end: u64 },
-    /// The node's log is damaged or too new, or an answer was.
+    /// The node's log is damaged or too new, or a response was damaged.
     #[error("cannot copy the node's log: {what}")]
     Log { what: String },
     #[error("the call to the node failed: {0}")]

@@ -24,7 +24,7 @@ pub struct Manifest {
 /// The last finished backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finished {
-    /// So many chunks belong to it. Later ones belong to a backup that is under way or was interrupted.
+    /// The number of its chunks. Later ones belong to a backup that is in progress or was interrupted.
     pub chunks: usize,
     /// When the backup last had all acknowledged records, in milliseconds since 1970.
     pub time_ms: u64,
@@ -38,12 +38,12 @@ pub struct ChunkInfo {
     pub after: Position,
 }
 
-/// A place between two entries. The offsets of the partitions are in the chunks, so that the manifest stays small.
+/// A position between two entries. The partition offsets are in the chunks, so that the manifest stays small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Position {
     /// The index of the next entry.
     pub index: u64,
-    /// So many records were appended to all topics before this place.
+    /// The number of records that were appended to all topics before this position.
     pub records: u64,
     /// The append time of the entry before, in milliseconds since 1970.
     pub time_ms: u64,
@@ -90,19 +90,22 @@ impl Manifest {
     /// # Errors
     /// The error names the first file that fails the check.
     pub async fn read_checked(target: &mut Target) -> Result<Option<Manifest>, Error> {
-        let (manifest, sizes) = (Manifest::read(target).await?, target.sizes(CHUNK_SUFFIX).await?);
+        let manifest = Manifest::read(target).await?;
+        let sizes = target.sizes(CHUNK_SUFFIX).await?;
         let Some(manifest) = manifest else {
             return if sizes.is_empty() { Ok(None) } else { Err(Error::NoManifest { target: target.to_string() }) };
         };
-        let mut found = manifest.chunks.iter().map(|chunk| (chunk, sizes.get(&chunk.file).copied()));
-        let Some((chunk, size)) = found.find(|(chunk, size)| *size != Some(chunk.bytes)) else {
-            return Ok(Some(manifest));
-        };
-        let file = target.shown(&chunk.file);
-        Err(match size {
-            Some(size) => Error::Damaged { file, what: format!("it has {size} bytes instead of {}", chunk.bytes) },
-            None => Error::Missing { file },
-        })
+
+        for chunk in &manifest.chunks {
+            let Some(&size) = sizes.get(&chunk.file) else {
+                return Err(Error::Missing { file: target.shown(&chunk.file) });
+            };
+            if size != chunk.bytes {
+                let what = format!("it has {size} bytes instead of {}", chunk.bytes);
+                return Err(Error::Damaged { file: target.shown(&chunk.file), what });
+            }
+        }
+        Ok(Some(manifest))
     }
 
     /// The end of the last chunk.

@@ -18,8 +18,11 @@ impl Offsets {
     pub(crate) fn of_each(state: &State, range: impl Fn(&PartitionState) -> Range<u64>) -> Vec<(PartitionId, Offsets)> {
         let mut found = Vec::new();
         for topic in state.topics.infos() {
-            for (partition, it) in (0..).zip(&topic.partitions).filter(|(_, it)| !range(it).is_empty()) {
-                found.push((it.id, Offsets { topic: topic.name.clone(), partition, range: range(it) }));
+            for (number, partition) in (0..).zip(&topic.partitions) {
+                let range = range(partition);
+                if !range.is_empty() {
+                    found.push((partition.id, Offsets { topic: topic.name.clone(), partition: number, range }));
+                }
             }
         }
         found

@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// record came.
 const CLOCKS_APART_MS: u64 = 60_000;
 
-/// The writer syncs after so many entries, or about so many bytes.
+/// The writer syncs after this many entries, or about this many bytes.
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
 const BATCH_BYTES: usize = 8 << 20;
 
@@ -60,49 +60,69 @@ pub struct Plan<'a> {
 /// offset inside a batch or names no partition of the backup.
 pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>, Error> {
     let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
-    // The clocks of the cluster and of the backup's machine may differ, so the later one counts.
-    let end_ms = chunks.last().map_or(0, |last| last.after.time_ms).max(finished.time_ms);
-    if let Some(until) = until.as_ref().filter(|until| matches!(until, Until::Time(ms) if *ms > end_ms + 1)) {
-        return Err(until.not_covered(format!("it ends at {}; leave out the time to restore all of it", shown(end_ms))));
+    if let Some(until @ Until::Time(time_ms)) = &until {
+        check_time(*time_ms, &chunks, finished.time_ms).map_err(|why| until.not_covered(why))?;
     }
-    if let Some(until @ Until::Time(_)) = until.as_ref().filter(|_| end_ms > finished.time_ms + CLOCKS_APART_MS) {
-        let ahead_ms = end_ms - finished.time_ms;
-        return Err(until.not_covered(format!(
-            "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
-        )));
-    }
-    let (mut at, mut last) = match (&until, chunks.last()) {
-        (_, None) => return Err(Error::NoBackup { target: target.to_string() }),
-        (None, Some(last)) => (chunks.len() - 1, last.read(target).await?),
-        (Some(until), Some(_)) => until.find(target, &chunks).await?,
+
+    let Some(newest) = chunks.last() else { return Err(Error::NoBackup { target: target.to_string() }) };
+    let (mut at, mut last) = match &until {
+        Some(until) => until.find(target, &chunks).await?,
+        None => (chunks.len() - 1, newest.read(target).await?),
     };
+
     let asked_at = at;
     let (first, start, lacking) = loop {
         let first = first_needed(target, &chunks[..=at], &last.after).await?;
         let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
         let lacking = lacking(&start, &last.after);
+
         // A deletion lets the log remove old segments at once, so the backup often has a gap before it.
-        if let (Some(Until::Deletion(name)), Some(gap)) = (&until, last_gap(&chunks[..=at]))
+        if let Some(Until::Deletion(name)) = &until
+            && let Some(gap) = last_gap(&chunks[..=at])
             && lacking.iter().any(|it| it.topic == *name)
-            && let earlier = chunks[gap].read(target).await?
-            && ends(&earlier.after, name) == ends(&last.after, name)
         {
-            (at, last) = (gap, earlier);
-        } else {
-            break (first, start, lacking);
+            let before_gap = chunks[gap].read(target).await?;
+            if ends(&before_gap.after, name) == ends(&last.after, name) {
+                at = gap;
+                last = before_gap;
+                continue;
+            }
         }
+        break (first, start, lacking);
     };
+
     if let Some(trim) = last.after.trim_of_lacking(&start) {
         last.after.apply(&trim).expect("an encoded command decodes");
         last.entries.push(trim);
     }
     let end = &last.after.state;
-    if let Some(until) = until.filter(|_| end.topics.kept_records() == 0) {
+    if let Some(until) = until
+        && end.topics.kept_records() == 0
+    {
         return Err(until.not_covered("that log would have no records".to_owned()));
     }
+
     let restored =
         Restored { cluster_id, topics: end.topics.infos(), lacking, ends_early: at < asked_at, time_ms: end.time_ms };
     Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })
+}
+
+/// Checks that a backup taken at `taken_ms` reaches `time_ms`, and that its append times can be trusted.
+fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), String> {
+    // The clocks of the cluster and of the backup's machine may differ, so the later one counts.
+    let last_append_ms = chunks.last().map_or(0, |last| last.after.time_ms);
+    let end_ms = last_append_ms.max(taken_ms);
+    if time_ms > end_ms + 1 {
+        return Err(format!("it ends at {}; leave out the time to restore all of it", shown(end_ms)));
+    }
+
+    let ahead_ms = end_ms - taken_ms;
+    if ahead_ms > CLOCKS_APART_MS {
+        return Err(format!(
+            "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
+        ));
+    }
+    Ok(())
 }
 
 impl Plan<'_> {
@@ -125,23 +145,29 @@ impl Plan<'_> {
         self.restored.topics = self.last.after.state.topics.infos();
     }
 
-    /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use the
-    /// log before it belongs to a cluster.
+    /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use
+    /// the log before it belongs to a cluster.
     ///
     /// # Errors
     /// If a file is damaged, or cannot be read or written. `dir` then has a part of the log.
     pub async fn write(self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<Restored, Error> {
         let write = |writer: Option<Writer>, chunk: Chunk| {
-            let (disk, dir) = (disk.clone(), dir.to_owned());
+            let disk = disk.clone();
+            let dir = dir.to_owned();
             blocking(move || {
-                let mut writer = writer.map_or_else(|| begin(disk, &dir, &chunk.before), Ok)?;
+                let mut writer = match writer {
+                    Some(writer) => writer,
+                    None => begin(disk, &dir, &chunk.before)?,
+                };
                 append(&mut writer, &chunk.entries)?;
                 Ok::<_, Error>(writer)
             })
         };
+
         let mut writer = None;
         for info in &self.chunks {
-            writer = Some(write(writer, info.read(self.target).await?).await?);
+            let chunk = info.read(self.target).await?;
+            writer = Some(write(writer, chunk).await?);
         }
         write(writer, self.last).await?;
         Ok(self.restored)
@@ -166,10 +192,11 @@ fn last_gap(chunks: &[ChunkInfo]) -> Option<usize> {
     chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index)
 }
 
-/// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`, or a gap
-/// follows them. Reads a few chunks in a binary search.
+/// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`,
+/// or a gap follows them. Reads a few chunks in a binary search.
 async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
-    let (mut low, mut high) = (last_gap(chunks).map_or(0, |before| before + 1), chunks.len());
+    let mut low = last_gap(chunks).map_or(0, |before| before + 1);
+    let mut high = chunks.len();
     while high - low > 1 {
         let middle = low.midpoint(high);
         match chunks[middle].read(target).await {
@@ -198,13 +225,14 @@ fn begin(disk: Arc<dyn Disk>, dir: &Path, before: &Checkpoint) -> Result<Writer,
 fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
     let mut rest = entries;
     while !rest.is_empty() {
+        let mut count = 0;
         let mut bytes = 0;
-        let fitting = rest.iter().take(BATCH_ENTRIES_MAX).take_while(|entry| {
-            let fits = bytes < BATCH_BYTES;
-            bytes += entry.payload.len();
-            fits
-        });
-        let (batch, later) = rest.split_at(fitting.count());
+        while count < rest.len().min(BATCH_ENTRIES_MAX) && bytes < BATCH_BYTES {
+            bytes += rest[count].payload.len();
+            count += 1;
+        }
+
+        let (batch, later) = rest.split_at(count);
         writer.write(batch)?;
         writer.sync()?;
         rest = later;

@@ -1,4 +1,4 @@
-//! Takes a backup from a node that serves.
+//! Takes a backup from a running node.
 
 use crate::chunk::{NewChunk, decode_checkpoint};
 use crate::error::Error;
@@ -8,7 +8,7 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
-use seedlog_log::{CheckedBytes, Entry, RAFT_GROUP, ReceivedPieces, TopicInfo, take_frames};
+use seedlog_log::{CheckedBytes, Checkpoint, Entry, RAFT_GROUP, ReceivedPieces, TopicInfo, take_frames};
 use seedlog_runtime::clock;
 
 /// A finished backup.
@@ -20,7 +20,7 @@ pub struct Taken {
     /// What this backup added.
     pub new_records: u64,
     pub new_bytes: u64,
-    /// So many records were deleted before any backup had them.
+    /// The number of records that were deleted before any backup had them.
     pub missed_records: u64,
     /// The offsets of these records. Topics that were deleted meanwhile can be absent here.
     pub missed: Vec<Offsets>,
@@ -32,21 +32,28 @@ pub struct Taken {
 /// backup has, and will have.
 ///
 /// # Errors
-/// The target then has the last finished backup, and the next call goes on where this one stopped.
+/// The target then has the last finished backup, and the next call continues where this one stopped.
 pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<Taken, Error> {
     target.lock().await?;
     let found = Manifest::read_checked(target).await?;
-    let (is_first, manifest) = (found.is_none(), found.unwrap_or_default());
-    let (last_entry, after) = match manifest.chunks.last() {
-        Some(last) => last.read(target).await.map(|chunk| (chunk.entries.last().cloned(), chunk.after))?,
-        None => Default::default(),
-    };
+    let is_first = found.is_none();
+    let manifest = found.unwrap_or_default();
+
+    let mut last_entry = None;
+    let mut after = Checkpoint::default();
+    if let Some(last) = manifest.chunks.last() {
+        let mut chunk = last.read(target).await?;
+        last_entry = chunk.entries.pop();
+        after = chunk.after;
+    }
+
     let backup = manifest.end();
     let began_ms = clock::wall_ms();
     // The first entry is the last one that the backup has. It shows that both belong to the same log.
-    let mut answers = Box::pin(client.backup(backup.index.saturating_sub(1)).await?);
+    let mut responses = Box::pin(client.backup(backup.index.saturating_sub(1)).await?);
     let ended = || Error::Call(seedlog_client::Error::StreamEnded);
-    let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = answers.next().await.ok_or_else(ended)??;
+    let Some(header) = responses.next().await else { return Err(ended()) };
+    let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = header?;
     check_cluster(&manifest, target, &cluster_id)?;
     if end_index < backup.index {
         let backup_end = backup.index;
@@ -69,17 +76,20 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         gaps,
         pieces: ReceivedPieces::default(),
     };
-    while let Some(answer) = answers.next().await {
-        let answer = answer?;
-        if !answer.checkpoint.is_empty() {
-            (end_index, confirmed) = (answer.end_index, confirmed && answer.confirmed);
+
+    while let Some(response) = responses.next().await {
+        let response = response?;
+        if !response.checkpoint.is_empty() {
+            end_index = response.end_index;
+            confirmed = confirmed && response.confirmed;
         }
-        copy.add(answer).await?;
+        copy.add(response).await?;
         progress(copy.chunk.after.next_index(), end_index);
     }
     if copy.chunk.after.next_index() < end_index {
         return Err(ended());
     }
+
     copy.finish(confirmed.then_some(began_ms)).await?;
     let Copy { manifest, chunk, new_records, new_bytes, gaps, .. } = copy;
     let (missed_records, missed) = gaps.missed();
@@ -97,17 +107,24 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
 
 /// The gaps before the chunks of an interrupted backup, which could not report them.
 async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<Gaps, Error> {
-    let (mut gaps, mut had) = (Gaps::default(), None);
-    let chunks = &manifest.chunks[manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1))..];
-    let first = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);
-    for info in &chunks[first.unwrap_or(chunks.len())..] {
+    let last_finished = manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1));
+    let chunks = &manifest.chunks[last_finished..];
+    let before_first_gap = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);
+    let Some(before_first_gap) = before_first_gap else { return Ok(Gaps::default()) };
+
+    let mut gaps = Gaps::default();
+    let mut had = None;
+    for info in &chunks[before_first_gap..] {
         let chunk = info.read(target).await?;
         if let Some(had) = had.filter(|had| *had != chunk.before) {
             gaps.add(&had, &chunk.before);
         }
-        chunk.outcomes().for_each(|(_, outcome)| gaps.fill(&outcome));
+        for (_, outcome) in chunk.outcomes() {
+            gaps.fill(&outcome);
+        }
         had = Some(chunk.after);
     }
+
     // These records are not new in this run.
     gaps.filled_records = 0;
     Ok(gaps)
@@ -120,11 +137,12 @@ fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Resu
     if manifest.cluster_id.is_empty() || manifest.cluster_id == cluster_id {
         return Ok(());
     }
-    let (found, cluster) = (manifest.cluster_id.clone(), cluster_id.to_owned());
+    let found = manifest.cluster_id.clone();
+    let cluster = cluster_id.to_owned();
     Err(Error::OtherCluster { target: target.to_string(), found, cluster })
 }
 
-/// A backup that is under way.
+/// A backup that is in progress.
 struct Copy<'a> {
     target: &'a mut Target,
     manifest: Manifest,
@@ -139,33 +157,47 @@ struct Copy<'a> {
 }
 
 impl Copy<'_> {
-    async fn add(&mut self, answer: BackupResponse) -> Result<(), Error> {
+    async fn add(&mut self, response: BackupResponse) -> Result<(), Error> {
         let damaged = |what: &str| Error::Log { what: what.to_owned() };
-        if !answer.checkpoint.is_empty() {
-            let piece = CheckedBytes::received(answer.checkpoint, Some(answer.checkpoint_crc));
+        if !response.checkpoint.is_empty() {
+            let piece = CheckedBytes::received(response.checkpoint, Some(response.checkpoint_crc));
             let piece = piece.ok_or_else(|| damaged("a checkpoint was damaged on the way"))?;
             let Some(checkpoint) = self.pieces.add(&piece).map_err(|bad| damaged(&bad.to_string()))? else {
                 return Ok(());
             };
             let start = decode_checkpoint(&checkpoint).map_err(|what| Error::Log { what })?;
-            self.last_entry = None;
-            if start != self.chunk.after {
-                self.save().await?;
-                let (end, start_records) = (self.manifest.end(), start.state.appended_records);
-                if start.next_index() <= end.index || start_records < end.records || start.state.time_ms < end.time_ms {
-                    return Err(Error::Diverged { backup_end: end.index });
-                }
-                self.gaps.add(&self.chunk.after, &start);
-                self.chunk = NewChunk::new(start);
-            }
+            self.continue_from(start).await?;
         }
-        for entry in take_frames(answer.frames).map_err(damaged)? {
+
+        for entry in take_frames(response.frames).map_err(damaged)? {
             self.add_entry(entry)?;
         }
+
         if self.chunk.is_full() {
             self.save().await?;
             self.manifest.write(self.target).await?;
         }
+        Ok(())
+    }
+
+    /// The node's log begins at `start`. If the backup ends earlier, records the gap and begins a new chunk.
+    async fn continue_from(&mut self, start: Checkpoint) -> Result<(), Error> {
+        self.last_entry = None;
+        if start == self.chunk.after {
+            return Ok(());
+        }
+        self.save().await?;
+
+        let end = self.manifest.end();
+        let is_later = start.next_index() > end.index
+            && start.state.appended_records >= end.records
+            && start.state.time_ms >= end.time_ms;
+        if !is_later {
+            return Err(Error::Diverged { backup_end: end.index });
+        }
+
+        self.gaps.add(&self.chunk.after, &start);
+        self.chunk = NewChunk::new(start);
         Ok(())
     }
 
@@ -177,7 +209,9 @@ impl Copy<'_> {
             };
             return if is_same { Ok(()) } else { Err(Error::Diverged { backup_end: self.manifest.end().index }) };
         }
-        self.gaps.fill(&self.chunk.add(entry).map_err(|what| Error::Log { what })?);
+
+        let outcome = self.chunk.add(entry).map_err(|what| Error::Log { what })?;
+        self.gaps.fill(&outcome);
         Ok(())
     }
 
@@ -186,17 +220,19 @@ impl Copy<'_> {
         if self.chunk.after.next_index() == self.manifest.end().index {
             return Ok(());
         }
+
         let next = NewChunk::new(self.chunk.after.clone());
         let (info, bytes) = std::mem::replace(&mut self.chunk, next).finish();
         self.target.write(&info.file, bytes).await?;
+
         self.new_records += info.after.records - info.before.records;
         self.new_bytes += info.bytes;
         self.manifest.chunks.push(info);
         Ok(())
     }
 
-    /// The backup has all records that were acknowledged before `confirmed_ms`. Without this time it can be restored, but
-    /// does not count as fresh.
+    /// The backup has all records that were acknowledged before `confirmed_ms`. Without this time it can be restored,
+    /// but does not count as fresh.
     async fn finish(&mut self, confirmed_ms: Option<u64>) -> Result<(), Error> {
         self.save().await?;
         let before_ms = self.manifest.finished.map_or(self.manifest.end().time_ms, |before| before.time_ms);

@@ -1,4 +1,4 @@
-//! Finds the place in a backup where a restored log ends.
+//! Finds the position in a backup where a restored log ends.
 
 use crate::chunk::Chunk;
 use crate::error::Error;
@@ -32,13 +32,26 @@ pub enum Until {
 impl Until {
     /// The number of the last chunk to restore, and this chunk without its later entries.
     pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<(usize, Chunk), Error> {
-        let (name, number, offset) = match self {
-            Until::Time(time_ms) => return self.find_time(target, chunks, *time_ms).await,
-            Until::Deletion(name) => return self.find_deletion(target, chunks, name).await,
-            Until::Offset { topic, partition, offset } => (topic, *partition, *offset),
-        };
+        match self {
+            Until::Offset { topic, partition, offset } => {
+                self.find_offset(target, chunks, topic, *partition, *offset).await
+            }
+            Until::Time(time_ms) => self.find_time(target, chunks, *time_ms).await,
+            Until::Deletion(name) => self.find_deletion(target, chunks, name).await,
+        }
+    }
+
+    async fn find_offset(
+        &self,
+        target: &Target,
+        chunks: &[ChunkInfo],
+        name: &str,
+        number: Option<u32>,
+        offset: u64,
+    ) -> Result<(usize, Chunk), Error> {
         // The id of the partition, and its next offset before the chunk that was read last.
-        let (mut found, mut later) = (None, 0);
+        let mut found = None;
+        let mut later = 0;
         for (at, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
             if found.is_none()
@@ -46,6 +59,7 @@ impl Until {
             {
                 found = Some(partition_with(&topic, number, offset).map_err(|why| self.not_covered(why))?);
             }
+
             let Some(id) = found else { continue };
             let start = next_offset(&chunk.before.state, id);
             if start < offset {
@@ -65,32 +79,40 @@ impl Until {
             let start_ms = chunks.first().map_or(0, |first| first.before.time_ms);
             return Err(self.not_covered(format!("it begins at {}", shown(start_ms))));
         };
+
         let end = chunks[at].after;
         if let Some(later) = chunks.get(at + 1).map(|later| later.before)
             && end.time_ms < time_ms
             && later.records > end.records
         {
-            let (lacking, from, to) = (later.records - end.records, shown(end.time_ms), shown(later.time_ms));
+            let lacking = later.records - end.records;
+            let from = shown(end.time_ms);
+            let to = shown(later.time_ms);
             return Err(self.not_covered(format!("it lacks {lacking} records from between {from} and {to}")));
         }
+
         let mut chunk = chunks[at].read(target).await?;
         if let Some(later) = chunks.get(at + 1).filter(|later| later.before.index > end.index)
             && end.time_ms + 1 < time_ms
             && hides_a_change(&chunk.after, &later.read(target).await?.before)
         {
-            let (from, to) = (shown(end.time_ms), shown(later.before.time_ms));
+            let from = shown(end.time_ms);
+            let to = shown(later.before.time_ms);
             return Err(self.not_covered(format!(
                 "it lacks changes of topics or groups from between {from} and {to}; --until-offset restores the \
                  records without them"
             )));
         }
-        chunk.end_before(|fold| fold.state.time_ms >= time_ms);
-        // Time counts have no append time. The last ones may be from after the moment, and would make its records older.
+
+        chunk.end_before(|checkpoint| checkpoint.state.time_ms >= time_ms);
+        // Time counts have no append time. The last ones may be from after the moment, and would make its records
+        // older.
         let is_count = |entry: &&Entry| {
             entry.kind == Kind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
         };
-        if let Some(first) = chunk.entries.iter().rev().take_while(is_count).last().map(|entry| entry.id) {
-            chunk.end_before(|fold| fold.last == Some(first));
+        let trailing_counts = chunk.entries.iter().rev().take_while(is_count);
+        if let Some(first) = trailing_counts.last().map(|entry| entry.id) {
+            chunk.end_before(|checkpoint| checkpoint.last == Some(first));
         }
         Ok((at, chunk))
     }
@@ -111,18 +133,20 @@ impl Until {
                     ))),
                 };
             }
+
             if id.is_none() && later.is_some_and(|later| hides_a_deletion(&chunk.after.state.topics, &later)) {
                 let why = "it lacks a topic that was created and deleted later, maybe with this name; --until-offset \
                            restores an earlier topic";
                 return Err(self.not_covered(why.to_owned()));
             }
+
             later = Some(chunk.before.state.topics.clone());
             let deletions = chunk.outcomes().filter(|(entry, outcome)| {
                 matches!(outcome, Outcome::Topic(topic) if topic.name == name)
                     && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
             });
             if let Some(deletion) = deletions.last().map(|(entry, _)| entry.id) {
-                chunk.end_before(|fold| fold.last == Some(deletion));
+                chunk.end_before(|checkpoint| checkpoint.last == Some(deletion));
                 return Ok((at, chunk));
             }
         }
@@ -155,18 +179,23 @@ fn hides_a_deletion(before: &Topics, after: &Topics) -> bool {
 /// Whether topics, their settings or committed offsets differ after the gap between two chunks. Trims do not count,
 /// because they cause the gaps.
 fn hides_a_change(before: &Checkpoint, after: &Checkpoint) -> bool {
-    let [old, new] = [before, after].map(|it| it.state.groups.iter().map(|(name, group)| (name, &group.offsets)));
-    old.ne(new) || before.state.topics.iter().ne(after.state.topics.iter())
+    let offsets_before = before.state.groups.iter().map(|(name, group)| (name, &group.offsets));
+    let offsets_after = after.state.groups.iter().map(|(name, group)| (name, &group.offsets));
+    offsets_before.ne(offsets_after) || before.state.topics.iter().ne(after.state.topics.iter())
 }
 
 /// The last topic of this name in the chunk, as it was at the end of the chunk or at its deletion.
 fn newest_topic(chunk: &Chunk, name: &str) -> Option<TopicInfo> {
     let topics = &chunk.after.state.topics;
+    if let Some(id) = topics.find(name) {
+        return topics.info(id);
+    }
+
     let deleted = chunk.outcomes().filter_map(|(_, outcome)| match outcome {
         Outcome::Topic(topic) if topic.name == name => Some(*topic),
         _ => None,
     });
-    topics.find(name).map_or_else(|| deleted.last(), |id| topics.info(id))
+    deleted.last()
 }
 
 /// The id of the partition, if the partition has reached `offset`.
@@ -189,10 +218,10 @@ fn partition_with(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result
 fn cut(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<(), String> {
     // The offsets of the last entry that stays.
     let mut last = 0..next_offset(&chunk.before.state, id);
-    chunk.end_before(|fold| {
+    chunk.end_before(|checkpoint| {
         let is_past = last.end >= offset;
         if !is_past {
-            last = last.end..next_offset(&fold.state, id);
+            last = last.end..next_offset(&checkpoint.state, id);
         }
         is_past
     });

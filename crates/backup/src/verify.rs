@@ -3,13 +3,13 @@
 use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::gaps::Gaps;
-use crate::manifest::{Finished, Manifest};
+use crate::manifest::Manifest;
 use crate::target::Target;
 use seedlog_log::{Append, Checkpoint, Outcome, PartitionId, State, TopicId, TopicInfo};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// What a sound backup has.
+/// The contents of an intact backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verified {
     pub cluster_id: String,
@@ -17,7 +17,7 @@ pub struct Verified {
     pub taken_ms: u64,
     /// With the deleted ones, sorted by name. Of topics with the same name, the oldest comes first.
     pub topics: Vec<VerifiedTopic>,
-    /// So many records were appended and deleted between two backups.
+    /// The number of records that were appended and deleted between two backups.
     pub missed_records: u64,
     pub chunks: usize,
     pub bytes: u64,
@@ -29,7 +29,7 @@ pub struct VerifiedTopic {
     pub name: String,
     pub id: TopicId,
     pub is_deleted: bool,
-    /// When the topic was deleted, in milliseconds since 1970. `None` also if the backup lacks that entry.
+    /// When the topic was deleted, in milliseconds since 1970. `None` even if the backup lacks that entry.
     pub deleted_ms: Option<u64>,
     /// For each partition, the offsets of the records, with those that were trimmed later.
     pub partitions: Vec<Vec<Range<u64>>>,
@@ -40,9 +40,10 @@ pub struct VerifiedTopic {
 /// # Errors
 /// The first damage, with the name of the file.
 pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
-    let (Manifest { cluster_id, chunks, .. }, Finished { time_ms: taken_ms, .. }) =
-        Manifest::read_finished(target).await?;
-    let (mut contents, mut end): (Contents, Checkpoint) = Default::default();
+    let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
+
+    let mut contents = Contents::default();
+    let mut end = Checkpoint::default();
     for info in &chunks {
         let chunk = info.read(target).await?;
         if chunk.before.next_index() <= end.next_index() && chunk.before != end {
@@ -55,11 +56,12 @@ pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
         contents.add(&chunk);
         end = chunk.after;
     }
+
     let bytes = chunks.iter().map(|chunk| chunk.bytes).sum();
     let (missed_records, _) = contents.gaps.missed();
     Ok(Verified {
         cluster_id,
-        taken_ms,
+        taken_ms: finished.time_ms,
         topics: contents.topics(&end.state),
         missed_records,
         chunks: chunks.len(),
@@ -83,9 +85,9 @@ impl Contents {
             match outcome {
                 Outcome::Appended { first_offset, count } => {
                     let partition = Append::inspect(&entry.payload).expect("the fold has decoded it").partition;
-                    self.has(partition, first_offset..first_offset + u64::from(count));
+                    self.add_range(partition, first_offset..first_offset + u64::from(count));
                 }
-                Outcome::Relocated { partition, offsets } => self.has(partition, offsets),
+                Outcome::Relocated { partition, offsets } => self.add_range(partition, offsets),
                 // If the topic is gone after this chunk, its last change was its deletion.
                 Outcome::Topic(topic) => {
                     self.topics.insert(topic.id, (*topic, Some(entry.time_ms)));
@@ -93,14 +95,24 @@ impl Contents {
                 _ => {}
             }
         }
-        self.topics.extend(chunk.after.state.topics.infos().into_iter().map(|topic| (topic.id, (topic, None))));
+
+        for topic in chunk.after.state.topics.infos() {
+            self.topics.insert(topic.id, (topic, None));
+        }
     }
 
-    fn has(&mut self, partition: PartitionId, new: Range<u64>) {
+    /// Adds `new` to the sorted ranges of the partition, and merges it with those that it touches.
+    fn add_range(&mut self, partition: PartitionId, new: Range<u64>) {
         let ranges = self.records.entry(partition).or_default();
-        let touched = ranges.partition_point(|it| it.end < new.start)..ranges.partition_point(|it| it.start <= new.end);
-        let joined = ranges[touched.clone()].iter().fold(new, |all, it| all.start.min(it.start)..all.end.max(it.end));
-        ranges.splice(touched, [joined]);
+        let first = ranges.partition_point(|range| range.end < new.start);
+        let end = ranges.partition_point(|range| range.start <= new.end);
+
+        let mut merged = new;
+        for touched in &ranges[first..end] {
+            merged.start = merged.start.min(touched.start);
+            merged.end = merged.end.max(touched.end);
+        }
+        ranges.splice(first..end, [merged]);
     }
 
     fn topics(self, end: &State) -> Vec<VerifiedTopic> {

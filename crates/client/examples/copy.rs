@@ -30,7 +30,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (Some(from), Some(to), Some(id)) = (args.next(), args.next(), args.next()) else {
         return Err("usage: copy FROM[,FROM...] TO[,TO...] new|PRODUCER_ID".into());
     };
-    let (from, to) = (Cluster::connect(from.split(','))?, Cluster::connect(to.split(','))?);
+    let from = Cluster::connect(from.split(','))?;
+    let to = Cluster::connect(to.split(','))?;
     let id = if id == "new" { to.register_producer().await? } else { id.parse()? };
     println!("the producer id is {id}");
     println!("all records before offset {} are copied", copy(&from, &to, id).await?);

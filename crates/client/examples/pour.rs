@@ -14,7 +14,8 @@ async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     let producer = Cluster::connect(address.split(','))?.producer(ProducerOptions::default());
     let (sent, mut deliveries) = tokio::sync::mpsc::unbounded_channel::<Delivery>();
     let settling = tokio::spawn(async move {
-        let (mut lines, mut written) = (0u64, 0u64);
+        let mut lines = 0u64;
+        let mut written = 0u64;
         while let Some(delivery) = deliveries.recv().await {
             lines += 1;
             match delivery.await {

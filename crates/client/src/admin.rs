@@ -1,4 +1,4 @@
-//! Calls that administrate the nodes and the cluster.
+//! Administrative calls for nodes and the cluster.
 
 use crate::client::Client;
 use crate::error::Error;
@@ -17,14 +17,14 @@ impl Client {
     /// If the node cannot be reached or ends the call.
     pub async fn scrub(&self, mut progress: impl FnMut(&ScrubResponse)) -> Result<ScrubResponse, Error> {
         let mut admin = self.admin.clone();
-        let answers = admin.scrub(wire(ScrubRequest::default())?).await?.into_inner();
-        let mut answers = std::pin::pin!(wire_stream(answers));
-        while let Some(answer) = answers.next().await {
-            let answer = answer?;
-            if answer.done {
-                return Ok(answer);
+        let responses = admin.scrub(wire(ScrubRequest::default())?).await?.into_inner();
+        let mut responses = std::pin::pin!(wire_stream(responses));
+        while let Some(response) = responses.next().await {
+            let response = response?;
+            if response.done {
+                return Ok(response);
             }
-            progress(&answer);
+            progress(&response);
         }
         Err(Error::StreamEnded)
     }
@@ -39,8 +39,8 @@ impl Client {
         from_index: u64,
     ) -> Result<impl Stream<Item = Result<BackupResponse, Error>> + Send + use<>, Error> {
         let request = BackupRequest { from_index };
-        let answers = self.admin.clone().backup(wire(request)?).await?.into_inner();
-        Ok(wire_stream(answers).map_err(Error::from))
+        let responses = self.admin.clone().backup(wire(request)?).await?.into_inner();
+        Ok(wire_stream(responses).map_err(Error::from))
     }
 
     /// Removes the node with this id from the cluster. [`Client::servers`] lists the ids.
@@ -71,7 +71,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) with the members that do not support this level. If
-    /// [`Error::outcome`] is unknown, the level may be raised. It is safe to repeat the call.
+    /// [`Error::outcome`] is unknown, the level may be raised. It is safe to retry the call.
     pub async fn raise_feature_level(&self) -> Result<u32, Error> {
         let call = |request| async { self.admin.clone().raise_feature_level(request).await };
         Ok(self.unary(RaiseFeatureLevelRequest {}, call).await?.feature_level)
@@ -87,8 +87,8 @@ impl Client {
     pub async fn transfer_leader(&self, id: Option<&str>) -> Result<Option<String>, Error> {
         let request = TransferLeaderRequest { id: id.unwrap_or_default().to_owned() };
         let call = |request| async { self.admin.clone().transfer_leader(request).await };
-        let answer = self.unary(request, call).await?;
-        Ok(Some(answer.id).filter(|id| !id.is_empty()))
+        let response = self.unary(request, call).await?;
+        Ok(Some(response.id).filter(|id| !id.is_empty()))
     }
 
     /// Changes the levels of the node's log until it stops, and returns the levels in force. A level is `MODULE=LEVEL`,

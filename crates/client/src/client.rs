@@ -1,4 +1,4 @@
-//! A client of one node. It never repeats a call by itself.
+//! A client of one node. It never retries a call.
 
 use crate::conditions::Conditions;
 use crate::error::Error;
@@ -34,7 +34,7 @@ pub struct Client {
     pub(crate) groups: GroupServiceClient<Channel>,
     pub(crate) options: Options,
     pub(crate) target: Target,
-    /// Notified when an answer mentions that another node leads.
+    /// Notified when a response mentions that another node is the leader.
     hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
     trace: Option<Context>,
@@ -42,7 +42,7 @@ pub struct Client {
     cluster: Option<AsciiMetadataValue>,
 }
 
-/// Where to start to read.
+/// Where to start reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
     Offset(u64),
@@ -58,7 +58,7 @@ pub enum Start {
 pub struct Fetch {
     pub start: Start,
     pub records_max: u32,
-    /// About how many bytes the answer may have. 0: the node decides.
+    /// About how many bytes the response may have. 0: the node decides.
     pub bytes_max: u32,
     /// How long the node waits for a record if there is none.
     pub wait: Duration,
@@ -117,9 +117,9 @@ impl Client {
         Client { trace: span, ..self }
     }
 
-    /// The same client, whose calls a node of another cluster refuses. A connection opens again by itself, and
-    /// another process may have the address by then. `id` is [`Server::cluster_id`]; with `None`, any cluster may
-    /// answer.
+    /// The same client, pinned to one cluster: nodes of other clusters refuse its calls. The client reconnects
+    /// automatically, and another process may have the address by then. `id` is [`Server::cluster_id`]; `None` accepts
+    /// any cluster.
     pub fn of_cluster(self, id: Option<&str>) -> Client {
         Client { cluster: id.and_then(|id| id.parse().ok()), ..self }
     }
@@ -135,7 +135,7 @@ impl Client {
     }
 
     /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
-    /// with this id is deleted, also if a new topic has its name. A node then reads without a question to the leader.
+    /// with this id is deleted, even if a new topic has its name. A node then reads without asking the leader.
     pub fn topic_id(&self, id: u32) -> Client {
         Client { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
     }
@@ -153,7 +153,9 @@ impl Client {
         if let Some(span) = &self.trace {
             for (name, value) in [(TRACEPARENT, &*span.traceparent()), (TRACESTATE, span.tracestate())] {
                 // The context has only printable characters, unless the application filled it with others.
-                if let Some(value) = value.parse().ok().filter(|_| !value.is_empty()) {
+                if !value.is_empty()
+                    && let Ok(value) = value.parse()
+                {
                     request.metadata_mut().insert(name, value);
                 }
             }
@@ -174,12 +176,17 @@ impl Client {
     }
 
     async fn hinted<A>(&self, call: impl Future<Output = Result<Response<A>, Status>>) -> Result<Response<A>, Status> {
-        let answer = call.await;
-        let metadata = answer.as_ref().map_or_else(Status::metadata, Response::metadata);
-        if let Some(hints) = self.hints.as_ref().filter(|_| metadata.contains_key(LEADER)) {
+        let response = call.await;
+        let metadata = match &response {
+            Ok(response) => response.metadata(),
+            Err(status) => status.metadata(),
+        };
+        if let Some(hints) = &self.hints
+            && metadata.contains_key(LEADER)
+        {
             hints.notify_one();
         }
-        answer
+        response
     }
 
     /// Appends `records` as one atomic batch. Returns when the records are on the disks of a majority.
@@ -201,17 +208,20 @@ impl Client {
     /// [`ApiError::SequenceTooOld`]: crate::ApiError::SequenceTooOld
     /// [`ApiError::SequenceGap`]: crate::ApiError::SequenceGap
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
-        let request = deliverable(self.target.produce(conditions.request(&records, self.options.compression)?))?;
+        let request = conditions.request(&records, self.options.compression)?;
+        let request = deliverable(self.target.produce(request))?;
+
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
-        let answer = with_timeout(deadline, self.hinted(log.produce(self.timed(request, deadline)))).await?;
-        produced(wire(answer)?)
+        let request = self.timed(request, deadline);
+        let response = with_timeout(deadline, self.hinted(log.produce(request))).await?;
+        produced(wire(response)?)
     }
 
     /// Returns a new id for [`Conditions::producer`] or [`Resume`](crate::Resume).
     ///
     /// # Errors
-    /// Any [`Error`]. It is safe to repeat the call.
+    /// Any [`Error`]. It is safe to retry the call.
     pub async fn register_producer(&self) -> Result<u64, Error> {
         let call = |request| async { self.log.clone().register_producer(request).await };
         Ok(self.unary(RegisterProducerRequest {}, call).await?.producer_id)
@@ -220,8 +230,8 @@ impl Client {
     /// Reads the record at `offset`.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
         let request = self.target.consume(Start::Offset(offset).request());
-        let answer = self.unary(request, |request| async { self.log.clone().consume(request).await }).await?;
-        answer.record.ok_or(Error::BadAnswer { what: "no record in the answer to a consume" })
+        let response = self.unary(request, |request| async { self.log.clone().consume(request).await }).await?;
+        response.record.ok_or(Error::BadAnswer { what: "no record in the answer to a consume" })
     }
 
     /// Reads one or more records.
@@ -237,7 +247,7 @@ impl Client {
         Ok(self.fetched(fetch, true).await?.batches)
     }
 
-    /// The whole answer to a read, with its batches or with its records.
+    /// The whole response to a read, with its batches or with its records.
     pub(crate) async fn fetched(&self, fetch: Fetch, batches: bool) -> Result<v1::ConsumeResponse, Error> {
         let request = wire(ConsumeRequest {
             max_records: fetch.records_max.max(1),
@@ -246,10 +256,11 @@ impl Client {
             batches,
             ..self.target.consume(fetch.start.request())
         })?;
+
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout + fetch.wait;
-        let answer = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
-        Ok(wire(answer)?)
+        let response = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
+        Ok(wire(response)?)
     }
 
     /// Reads all records from `start` on, and then new records, until the connection is lost.
@@ -259,14 +270,15 @@ impl Client {
             batches: true,
             ..self.target.consume(start.request())
         })?;
+
         let mut log = self.log.clone();
         // The node gets no deadline, because it would apply the deadline to the whole stream.
-        let answers = with_timeout(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
-        Ok(Tail::new(answers))
+        let responses = with_timeout(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
+        Ok(Tail::new(responses))
     }
 
-    /// Opens a stream of produce requests, which need not wait for each other's answers. Drop the sender after the last
-    /// request; the results then end after the last answer.
+    /// Opens a stream of produce requests, which need not wait for each other's responses. Drop the sender after the
+    /// last request; the results then end after the last response.
     pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
         let mut log = self.log.clone();
         let call = |requests| async move {
@@ -285,16 +297,18 @@ impl Client {
         let mut log = self.log.clone();
         let request = wire(GetServersRequest {})?;
         let deadline = self.options.response_timeout;
-        let answer = async {
-            let answer = log.get_servers(self.timed(request, deadline)).await?;
-            let Some(refusal) = answer.metadata().get_bin(seedlog_api::REFUSAL) else { return Ok(answer) };
+
+        let call = async {
+            let response = log.get_servers(self.timed(request, deadline)).await?;
+            let Some(refusal) = response.metadata().get_bin(seedlog_api::REFUSAL) else { return Ok(response) };
             let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
             Err(seedlog_api::ApiError::PermissionDenied { what }.into())
         };
-        Ok(wire(with_timeout(deadline, answer).await?)?)
+        let response = with_timeout(deadline, call).await?;
+        Ok(wire(response)?)
     }
 
-    /// Makes a call with one request and one answer, with the client's deadline.
+    /// Makes a call with one request and one response, with the client's deadline.
     pub(crate) async fn unary<Q: Message + Default, A: Message + Default, F>(
         &self,
         request: Q,
@@ -304,8 +318,9 @@ impl Client {
         F: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = self.options.response_timeout;
-        let answer = with_timeout(deadline, call(self.timed(wire(request)?, deadline))).await?;
-        Ok(wire(answer)?)
+        let request = self.timed(wire(request)?, deadline);
+        let response = with_timeout(deadline, call(request)).await?;
+        Ok(wire(response)?)
     }
 }
 
@@ -313,8 +328,8 @@ async fn with_timeout<A>(
     deadline: Duration,
     call: impl Future<Output = Result<Response<A>, Status>>,
 ) -> Result<A, Error> {
-    let answer = clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
-    Ok(answer?.into_inner())
+    let response = clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
+    Ok(response?.into_inner())
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ use seedlog_runtime::clock;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Conditions {
     /// Exactly once: if the same records arrive again with the same sequence, the log does not append them, and the
-    /// answer is the first one. In each partition, a producer counts its records from 0. The log knows its last
+    /// response is the first one. In each partition, a producer counts its records from 0. The log knows its last
     /// [`IN_FLIGHT_MAX`](crate::IN_FLIGHT_MAX) requests there, so no more may be unanswered.
     pub producer: Option<ProducerSequence>,
     /// Compare-and-append: append only if the first record gets this offset.
@@ -50,8 +50,11 @@ impl Conditions {
     /// Encodes `records` as a request with these conditions.
     pub(crate) fn request(&self, records: &[Record], codec: Compression) -> Result<ProduceRequest, Error> {
         let Conditions { producer, expected_offset, fencing_token } = *self;
+        if let Some(producer) = producer {
+            check_producer(producer)?;
+        }
+
         let mut request = ProduceRequest { expected_offset, fencing_token, ..ProduceRequest::default() };
-        producer.map(check_producer).transpose()?;
         if !records.is_empty() {
             let batch = seedlog_api::encode(records, clock::wall_ms(), codec).map_err(Error::Server)?;
             request.batch = batch.with_producer(producer).bytes().clone();

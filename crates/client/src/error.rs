@@ -21,19 +21,19 @@ pub enum Error {
     /// The request was not sent.
     #[error("the request has {bytes} bytes, the limit is {max}")]
     RequestTooLarge { bytes: usize, max: usize },
-    /// The stream ended before the answer to this request.
+    /// The stream ended before the response to this request.
     #[error("the stream ended before the answer: {why}")]
     StreamBroken { why: String },
     /// The request was not sent, because the stream had ended.
     #[error("the stream had ended before the request was sent")]
     StreamEnded,
-    /// The answer does not have what the request asked for.
+    /// The response does not have what the request asked for.
     #[error("the node's answer is invalid: {what}")]
     BadAnswer { what: &'static str },
     /// The request was not sent, because no node of the cluster was found in time.
     #[error("found no node of the cluster: {why}")]
     NoServer { why: String },
-    /// The last try wrote nothing, but an earlier try may have written the records.
+    /// The last attempt wrote nothing, but an earlier attempt may have written the records.
     #[error("the records may be in the log: several tries failed, the last one with: {last}")]
     Unsettled { last: Box<Error> },
     /// The partition has another record at the offset of a tail's or a producer's last record, or ends before it. The

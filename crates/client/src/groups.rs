@@ -17,11 +17,12 @@ impl Client {
         let Target { topic, topic_id, .. } = self.target.clone();
         let request = GetOffsetsRequest { group: group.to_owned(), topic: Some(topic), topic_id };
         let call = |request| async { self.groups.clone().get_offsets(request).await };
-        self.unary(request, call).await?.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
+        let mut response = self.unary(request, call).await?;
+        response.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
     }
 
-    /// Commits offsets of the topic for a reader that is no member: all or none. Each is the offset of the next record
-    /// to read. It is safe to repeat the call.
+    /// Commits offsets of the topic for a consumer that is not a member: all or none. Each is the offset of the next
+    /// record to read. It is safe to retry the call.
     ///
     /// # Errors
     /// [`ApiError::GroupRefused`](crate::ApiError::GroupRefused) while the group has members, or if it exceeds a limit.

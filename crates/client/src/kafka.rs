@@ -1,4 +1,4 @@
-//! One connection in Kafka's protocol, for diagnoses and tests. Programs use Kafka's own clients.
+//! A Kafka protocol connection, for diagnostics and tests. Applications should use a Kafka client.
 
 use prost::bytes::Buf as _;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest};
@@ -79,6 +79,7 @@ impl Connection {
         if length > MESSAGE_BYTES_MAX {
             return Err(invalid(format!("the response has {length} bytes, the limit is {MESSAGE_BYTES_MAX}")));
         }
+
         let mut bytes = self.reader.read(length).await?;
         self.received = self.received.wrapping_add(1);
         if bytes.try_get_i32() != Ok(self.received) {

@@ -1,8 +1,8 @@
 //! The client library: [`Cluster`] is a client of a whole cluster, [`Client`] of one node.
 //!
-//! If the answer to a produce is lost, the records may or may not be in the log: [`Error::outcome`] tells which errors
-//! leave this open. [`Cluster`] repeats a failed call where this cannot write records twice; [`Client`] never repeats a
-//! call. Every call has a deadline.
+//! If the response to a produce is lost, the records may or may not be in the log: [`Error::outcome`] tells which
+//! errors leave this open. [`Cluster`] retries a failed call where this cannot write records twice; [`Client`] never
+//! retries a call. Every call has a deadline.
 //!
 //! ```
 //! # #[tokio::main]
@@ -25,7 +25,7 @@
 //! ```
 //!
 //! A new client addresses the topic `default`. [`Cluster::topic`] and [`Cluster::partition`] address others.
-//! [`Cluster::consumer`] shares the partitions of a topic with other programs, and goes on where it stopped.
+//! [`Cluster::consumer`] shares the partitions of a topic with other programs, and continues where it stopped.
 //!
 //! An application with its own traces gives a client the context of its current span: see [`Cluster::in_span`].
 //!

@@ -9,11 +9,11 @@ use std::time::Duration;
 pub struct Options {
     /// How to connect: without TLS by default.
     pub dialer: Dialer,
-    /// How long the node may take to answer a call. In a produce stream: how long after the previous answer.
+    /// How long the node may take to respond to a call. In a produce stream: how long after the previous response.
     pub response_timeout: Duration,
     /// Maximum number of unanswered requests in a produce stream. They are kept in memory until they are sent.
     pub in_flight_max: usize,
-    /// A produce stream goes on after a request that failed. Otherwise the stream ends there, and the node appends no
+    /// A produce stream continues after a request that failed. Otherwise the stream ends there, and the node appends no
     /// later request: the log then has a prefix of the requests.
     pub continue_on_error: bool,
     /// The codec for produced records. The log stores and serves them compressed.

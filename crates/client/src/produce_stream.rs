@@ -38,15 +38,15 @@ const TRACED_MAX: u32 = 100;
 /// The results of a produce stream: one for each request, in the same order.
 #[derive(Debug)]
 pub struct ProduceResults {
-    answers: Streaming<ProduceResponse>,
+    responses: Streaming<ProduceResponse>,
     sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
     window: Arc<Semaphore>,
     response_timeout: Duration,
-    /// The request whose answer is next, and the deadline of the answer.
+    /// The request whose response is next, and the deadline of the response.
     awaited: Option<(OwnedSemaphorePermit, clock::Instant)>,
-    /// A message that arrived before the request that it answers was read from `sent`.
+    /// A message that arrived before the request that it belongs to was read from `sent`.
     early: Option<Received>,
-    /// Why no further answer can come.
+    /// Why no further response can come.
     failed: Option<Error>,
     /// Why the stream ended while no request was unanswered.
     ended_idle: Option<Error>,
@@ -54,7 +54,7 @@ pub struct ProduceResults {
 
 type Received = Result<Option<ProduceResponse>, Status>;
 
-/// Opens a stream. `call` gives the requests to the transport, and returns the answers.
+/// Opens a stream. `call` gives the requests to the transport, and returns the responses.
 pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, Error>>>(
     options: &Options,
     target: Target,
@@ -67,8 +67,9 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
     let (sent, sent_in_order) = mpsc::unbounded_channel();
     let window = Arc::new(Semaphore::new(in_flight_max as usize));
     let Options { response_timeout, continue_on_error, compression, .. } = *options;
+
     let results = ProduceResults {
-        answers: call(ReceiverStream::new(requested)).await?,
+        responses: call(ReceiverStream::new(requested)).await?,
         sent: sent_in_order,
         window: window.clone(),
         response_timeout,
@@ -77,6 +78,7 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
         failed: None,
         ended_idle: None,
     };
+
     let trace = trace.map(|span| (span, TRACED_MAX));
     Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, trace }, results))
 }
@@ -106,14 +108,19 @@ impl ProduceSender {
 
     pub(crate) async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
         let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.produce(request) };
-        if let Some((span, left)) = self.trace.as_mut().filter(|(_, left)| *left > 0) {
-            (request.traceparent, request.tracestate) = (span.traceparent(), span.tracestate().to_owned());
+        if let Some((span, left)) = &mut self.trace
+            && *left > 0
+        {
+            request.traceparent = span.traceparent();
+            request.tracestate = span.tracestate().to_owned();
             *left -= 1;
         }
         let request = deliverable(request)?;
+
         let permit = self.window.clone().acquire_owned().await.map_err(|_| Error::StreamEnded)?;
         let slot = self.requests.reserve().await.map_err(|_| Error::StreamEnded)?;
-        // The permit goes first, so that an answer never comes before its permit. The send fails if the results were
+
+        // The permit goes first, so that a response never comes before its permit. The send fails if the results were
         // dropped: then no caller waits for this one.
         _ = self.sent.send(permit);
         slot.send(request);
@@ -133,12 +140,17 @@ impl ProduceResults {
     /// while no request is unanswered: see [`ProduceResults::take_ended_idle`]. After the stream has failed, the
     /// outcome of the remaining requests is unknown ([`Error::outcome`]).
     pub async fn next(&mut self) -> Option<Result<Produced, Error>> {
-        if self.awaited.is_none() {
-            let permit = self.next_request().await?;
-            self.awaited = Some((permit, clock::now() + self.response_timeout));
-        }
-        let deadline = self.awaited.as_ref().map_or_else(clock::now, |(_, deadline)| *deadline);
-        let result = self.answer(deadline).await;
+        let deadline = match &self.awaited {
+            Some((_, deadline)) => *deadline,
+            None => {
+                let permit = self.next_request().await?;
+                let deadline = clock::now() + self.response_timeout;
+                self.awaited = Some((permit, deadline));
+                deadline
+            }
+        };
+
+        let result = self.receive(deadline).await;
         self.awaited = None;
         Some(result)
     }
@@ -152,46 +164,50 @@ impl ProduceResults {
     /// Waits for the next request. Also listens to the stream, because an idle sender would not notice that the node
     /// is gone.
     async fn next_request(&mut self) -> Option<OwnedSemaphorePermit> {
-        if self.failed.is_none() && self.early.is_none() {
-            seedlog_runtime::select! {
-                permit = self.sent.recv() => return permit,
-                received = self.answers.message() => self.early = Some(received),
-            }
-            // A request was sent at the same moment: the message is its answer.
-            if let Ok(permit) = self.sent.try_recv() {
-                return Some(permit);
-            }
-            let why = match self.early.take() {
-                Some(Ok(Some(_))) => Error::BadAnswer { what: "an answer without a request" },
-                Some(Err(status)) => Error::from(status),
-                Some(Ok(None)) | None => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
-            };
-            self.window.close();
-            self.failed = Some(Error::StreamBroken { why: why.to_string() });
-            self.ended_idle = Some(why);
-            return None;
+        if self.failed.is_some() || self.early.is_some() {
+            return self.sent.recv().await;
         }
-        self.sent.recv().await
+
+        seedlog_runtime::select! {
+            permit = self.sent.recv() => return permit,
+            received = self.responses.message() => self.early = Some(received),
+        }
+        // A request was sent at the same moment: the message is its response.
+        if let Ok(permit) = self.sent.try_recv() {
+            return Some(permit);
+        }
+
+        let why = match self.early.take() {
+            Some(Ok(Some(_))) => Error::BadAnswer { what: "an answer without a request" },
+            Some(Err(status)) => Error::from(status),
+            Some(Ok(None)) | None => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
+        };
+        self.window.close();
+        self.failed = Some(Error::StreamBroken { why: why.to_string() });
+        self.ended_idle = Some(why);
+        None
     }
 
-    async fn answer(&mut self, deadline: clock::Instant) -> Result<Produced, Error> {
+    async fn receive(&mut self, deadline: clock::Instant) -> Result<Produced, Error> {
         if let Some(failed) = &self.failed {
             return Err(failed.clone());
         }
+
         let received = match self.early.take() {
             Some(early) => Ok(early),
-            None => clock::timeout(deadline - clock::now(), self.answers.message()).await,
+            None => clock::timeout(deadline - clock::now(), self.responses.message()).await,
         };
         let error = match received {
-            Ok(Ok(Some(answer))) => return produced(wire(answer)?),
+            Ok(Ok(Some(response))) => return produced(wire(response)?),
             Ok(Ok(None)) => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
-            // The node sends the error after the answers to earlier requests, so it belongs to this request.
+            // The node sends the error after the responses to earlier requests, so it belongs to this request.
             Ok(Err(status)) => match Error::from(status) {
                 error @ Error::Server(_) => error,
                 error => Error::StreamBroken { why: error.to_string() },
             },
             Err(_) => Error::Deadline { after: self.response_timeout },
         };
+
         self.window.close();
         // The error says nothing about later requests, which may already have reached the node.
         self.failed = Some(match &error {

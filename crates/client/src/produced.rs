@@ -25,15 +25,15 @@ pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Err
     Ok(wire(request)?)
 }
 
-pub(crate) fn produced(answer: ProduceResponse) -> Result<Produced, Error> {
-    match answer.error {
+pub(crate) fn produced(response: ProduceResponse) -> Result<Produced, Error> {
+    match response.error {
         Some(error) => Err(error.into()),
         None => Ok(Produced {
-            first_offset: answer.offset,
-            count: answer.count,
-            repeated: answer.repeated,
-            partition: answer.partition,
-            topic_id: answer.topic_id,
+            first_offset: response.offset,
+            count: response.count,
+            repeated: response.repeated,
+            partition: response.partition,
+            topic_id: response.topic_id,
         }),
     }
 }

@@ -13,20 +13,20 @@ const NO_BATCH: Error = Error::BadAnswer { what: "an answer without a batch" };
 /// The records of a partition in order, including future records.
 #[derive(Debug)]
 pub struct Tail {
-    answers: Streaming<ConsumeResponse>,
+    responses: Streaming<ConsumeResponse>,
     pub(crate) received: Received,
     topic_id: Option<u32>,
-    /// These fields are those of the last answer.
+    /// These fields are those of the last response.
     pub(crate) run_id: u64,
     pub(crate) entry_index: u64,
 }
 
 impl Tail {
-    pub(crate) fn new(answers: Streaming<ConsumeResponse>) -> Tail {
-        Tail { answers, received: Received::default(), topic_id: None, run_id: 0, entry_index: 0 }
+    pub(crate) fn new(responses: Streaming<ConsumeResponse>) -> Tail {
+        Tail { responses, received: Received::default(), topic_id: None, run_id: 0, entry_index: 0 }
     }
 
-    /// The id of the topic, from the first record on. A later stream should name it, so that it reads the same topic.
+    /// The topic id, from the first record on. A later stream should name it, so that it reads the same topic.
     pub fn topic_id(&self) -> Option<u32> {
         self.topic_id
     }
@@ -41,17 +41,19 @@ impl Tail {
             if let Some(record) = self.received.pop() {
                 return Some(record);
             }
-            let answer = match self.answers.message().await {
-                Ok(answer) => wire(answer?),
+            let response = match self.responses.message().await {
+                Ok(response) => wire(response?),
                 Err(status) => Err(status),
             };
-            match answer {
-                Ok(answer) if answer.batches.is_empty() => {
+            match response {
+                Ok(response) if response.batches.is_empty() => {
                     return Some(Err(NO_BATCH));
                 }
-                Ok(answer) => {
-                    (self.run_id, self.entry_index) = (answer.run_id, answer.entry_index);
-                    (self.topic_id, self.received) = (Some(answer.topic_id), Received::new(answer.batches));
+                Ok(response) => {
+                    self.run_id = response.run_id;
+                    self.entry_index = response.entry_index;
+                    self.topic_id = Some(response.topic_id);
+                    self.received = Received::new(response.batches);
                 }
                 Err(status) => return Some(Err(status.into())),
             }
@@ -59,7 +61,7 @@ impl Tail {
     }
 }
 
-/// The records of one answer. Each batch is decompressed only when its turn comes.
+/// The records of one response. Each batch is decompressed only when its turn comes.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     batches: VecDeque<StoredBatch>,
@@ -89,7 +91,7 @@ impl Received {
     }
 }
 
-/// The offset after the batches of an answer.
+/// The offset after the batches of a response.
 ///
 /// # Errors
 /// Unless the batches begin at the offset `next`, if it is known, and have no gap.

@@ -13,7 +13,8 @@ pub(crate) struct Target {
 
 impl Target {
     pub fn named(name: &str) -> Target {
-        Target { topic: if name == DEFAULT_TOPIC { "" } else { name }.to_owned(), ..Target::default() }
+        let topic = if name == DEFAULT_TOPIC { "" } else { name };
+        Target { topic: topic.to_owned(), ..Target::default() }
     }
 
     pub fn is_default(&self) -> bool {

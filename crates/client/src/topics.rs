@@ -34,7 +34,7 @@ impl Client {
     /// Deletes the topic with all its records. Returns the topic as it was.
     ///
     /// # Errors
-    /// If [`Error::outcome`] is unknown, the topic may be deleted. With [`Client::topic_id`], it is safe to repeat the
+    /// If [`Error::outcome`] is unknown, the topic may be deleted. With [`Client::topic_id`], it is safe to retry the
     /// call.
     pub async fn delete_topic(&self) -> Result<Topic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
@@ -101,8 +101,8 @@ impl Client {
         self.described(0, false).await
     }
 
-    /// Like [`Client::describe`], but creates the topic if a produce would create it. With a `producer_id`, the answer
-    /// has the position of this producer in each partition.
+    /// Like [`Client::describe`], but creates the topic if a produce would create it. With a `producer_id`, the
+    /// response has the position of this producer in each partition.
     ///
     /// # Errors
     /// [`ApiError::ProducerForgotten`](crate::ApiError::ProducerForgotten) if the log does not know the producer.

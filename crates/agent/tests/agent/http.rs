@@ -88,7 +88,8 @@ async fn a_node_counts_from_0_when_it_starts_again_in_the_same_process_beside_an
         let line = answer.lines().find_map(|line| line.strip_prefix("seedlog_scrub_passes_total "));
         line.unwrap_or_else(|| panic!("{answer}")).parse().unwrap()
     }
-    let (disk, other_disk) = (Arc::new(SimDisk::new(1)), Arc::new(SimDisk::new(2)));
+    let disk = Arc::new(SimDisk::new(1));
+    let other_disk = Arc::new(SimDisk::new(2));
     let other = start(&other_disk).await;
     other.node().scrub(|_| {}).await.unwrap();
     for life in 0..2 {

@@ -37,8 +37,8 @@ async fn produce(agent: &Agent, producer_id: u64, sequence: u32, value: &'static
 
 /// The disk of a follower that was stopped, with the records "a" and "b" in `/old`, and the id of their producer.
 async fn survivor() -> (Arc<SimDisk>, Identity, u64) {
-    let (disks, began) =
-        ([1, 2].map(|seed| Arc::new(SimDisk::new(seed))), |config| Config { bootstrap: true, ..config });
+    let disks = [1, 2].map(|seed| Arc::new(SimDisk::new(seed)));
+    let began = |config| Config { bootstrap: true, ..config };
     let first = start(began(config("node-1", "/old", &[])), &disks[0]).await;
     let second = start(config("node-2", "/old", &[&first]), &disks[1]).await;
     until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
@@ -92,7 +92,8 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
 async fn a_crash_at_any_moment_leaves_the_old_directory_and_a_new_one_that_is_refused_or_complete() {
     let (disk, old, _) = survivor().await;
     let shared: Arc<dyn Disk> = disk.clone();
-    let (mut refused, mut complete) = (0, 0);
+    let mut refused = 0;
+    let mut complete = 0;
     for operations in 0.. {
         let new = PathBuf::from(format!("/new-{operations}"));
         disk.arm_crash(operations, CrashAt::Inside);

@@ -92,7 +92,8 @@ async fn a_produce_sent_again_happens_once_also_across_a_restart() {
 #[tokio::test]
 async fn of_two_appends_at_the_same_offset_one_is_refused_with_the_next_offset() {
     let agent = start(&Arc::new(SimDisk::new(1))).await;
-    let (mut one, mut other) = (log!(agent), log!(agent));
+    let mut one = log!(agent);
+    let mut other = log!(agent);
     let at = |offset, value| ProduceRequest { expected_offset: Some(offset), ..records(&[value]) };
     let (first, second) = tokio::join!(one.produce(at(0, "one")), other.produce(at(0, "other")));
     let refused = facts(first.err().or(second.err()).expect("one of them comes too late"));
@@ -104,7 +105,8 @@ async fn of_two_appends_at_the_same_offset_one_is_refused_with_the_next_offset()
 #[tokio::test]
 async fn an_older_fencing_token_is_refused_and_none_at_all_where_one_is_required() {
     let agent = start(&Arc::new(SimDisk::new(1))).await;
-    let (mut log, mut admin) = (log!(agent), admin!(agent));
+    let mut log = log!(agent);
+    let mut admin = admin!(agent);
     let with = |token| ProduceRequest { fencing_token: Some(token), ..records(&["x"]) };
     let fence = |token, required| {
         set(TopicChange { fencing_token: Some(token), token_required: Some(required), ..Default::default() })
@@ -129,7 +131,8 @@ async fn an_older_fencing_token_is_refused_and_none_at_all_where_one_is_required
 #[tokio::test]
 async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
     let agent = start_with(&Arc::new(SimDisk::new(1)), |config| config.log.segment_bytes_max = 4 << 10).await;
-    let (mut log, mut admin) = (log!(agent), admin!(agent));
+    let mut log = log!(agent);
+    let mut admin = admin!(agent);
     for _ in 0..30 {
         log.produce(records(&[&"x".repeat(1000)])).await.unwrap();
     }
@@ -153,7 +156,8 @@ async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
 #[tokio::test]
 async fn retention_by_size_keeps_about_that_much_and_never_less() {
     let agent = start_with(&Arc::new(SimDisk::new(1)), |config| config.log.segment_bytes_max = 4 << 10).await;
-    let (mut log, mut admin) = (log!(agent), admin!(agent));
+    let mut log = log!(agent);
+    let mut admin = admin!(agent);
     for _ in 0..40 {
         log.produce(records(&[&"x".repeat(1000)])).await.unwrap();
     }

@@ -142,7 +142,8 @@ async fn streams_and_requests_with_an_id_never_reach_a_new_topic_with_the_same_n
 #[tokio::test]
 async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
     let agent = start(&[("orders", 1)]).await;
-    let (node, no_gossip) = (agent.node().clone(), Box::new(seedlog_server::GossipView::default));
+    let node = agent.node().clone();
+    let no_gossip = Box::new(seedlog_server::GossipView::default);
     let old = node.topics().local("orders").unwrap();
     let service =
         seedlog_server::Service::new(node, 0, String::new(), Default::default(), Default::default(), no_gossip, None);

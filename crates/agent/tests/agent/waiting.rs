@@ -73,7 +73,8 @@ macro_rules! refused {
 
 #[tokio::test]
 async fn a_waiting_node_says_why_and_then_serves_on_the_same_port_and_connection() {
-    let (at, first_at) = (free_port().await, free_port().await);
+    let at = free_port().await;
+    let first_at = free_port().await;
     let waiting = seedlog_runtime::spawn(Agent::start(config("node-1", at, &[first_at]), Arc::new(SimDisk::new(2))));
     let mut log = LogClient::new(channel(&at.to_string()).unwrap());
     let mut admin = AdminClient::new(channel(&at.to_string()).unwrap());
@@ -125,7 +126,8 @@ async fn a_waiting_node_says_why_and_then_serves_on_the_same_port_and_connection
 
 #[tokio::test]
 async fn a_node_that_waits_stops_when_it_is_asked_to_and_leaves_nothing_behind() {
-    let (at, unused_port) = (free_port().await, free_port().await);
+    let at = free_port().await;
+    let unused_port = free_port().await;
     let disk = Arc::new(SimDisk::new(1));
     let (stop, stopped) = oneshot::channel();
     let waiting = Agent::start_unless(config("node-1", at, &[unused_port]), disk.clone(), async move {

@@ -22,9 +22,13 @@ pub struct Bucket {
 impl Bucket {
     pub fn new(url: &str) -> Result<Bucket, Error> {
         let bad = |why: String| Error::BadTarget { target: url.to_owned(), why };
-        let (name, folder) = url.strip_prefix("s3://").map(|rest| rest.split_once('/').unwrap_or((rest, ""))).unzip();
-        let name = name.filter(|name| !name.is_empty()).ok_or_else(|| bad("expected s3://BUCKET/FOLDER".to_owned()))?;
-        let folder = Path::parse(folder.unwrap_or_default()).map_err(|error| bad(error.to_string()))?;
+        let location = url.strip_prefix("s3://").unwrap_or_default();
+        let (name, folder) = location.split_once('/').unwrap_or((location, ""));
+        if name.is_empty() {
+            return Err(bad("expected s3://BUCKET/FOLDER".to_owned()));
+        }
+        let folder = Path::parse(folder).map_err(|error| bad(error.to_string()))?;
+
         seedlog_runtime::tls::set_default_provider();
         let timeout = AmazonS3ConfigKey::Client(ClientConfigKey::Timeout);
         let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_config(timeout, TRANSFER_MAX);

@@ -23,17 +23,21 @@ impl Directory {
 
     /// Creates the directory if it is missing, and locks it.
     pub async fn lock(&mut self) -> Result<(), Error> {
-        let (disk, dir) = (self.disk.clone(), self.dir.clone());
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
         let locked = blocking(move || disk.create_dir_all(&dir).and_then(|()| disk.lock(&dir.join("lock")))).await;
-        self.lock = Some(locked.map_err(|error| match error.kind() {
+
+        let lock = locked.map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => Error::Busy { target: self.dir.display().to_string() },
             _ => failed("write to", &self.dir, error),
-        })?);
+        })?;
+        self.lock = Some(lock);
         Ok(())
     }
 
     pub async fn read(&self, file: &str) -> Result<Option<Bytes>, Error> {
-        let (disk, path) = (self.disk.clone(), self.dir.join(file));
+        let disk = self.disk.clone();
+        let path = self.dir.join(file);
         blocking(move || match read(&*disk, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             bytes => bytes.map(Some).map_err(|error| failed("read", &path, error)),
@@ -42,20 +46,25 @@ impl Directory {
     }
 
     pub async fn sizes(&self, suffix: &'static str) -> Result<BTreeMap<String, u64>, Error> {
-        let (disk, dir) = (self.disk.clone(), self.dir.clone());
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
         blocking(move || {
             let files = disk.list(&dir).map_err(|error| failed("list", &dir, error))?;
-            let with_size = |file: String| {
-                let size = disk.open(&dir.join(&file), OpenMode::Read).and_then(|opened| opened.len());
-                size.map_err(|error| failed("read", &dir.join(&file), error)).map(|size| (file, size))
-            };
-            files.into_iter().filter(|file| file.ends_with(suffix)).map(with_size).collect()
+            let mut sizes = BTreeMap::new();
+            for file in files.into_iter().filter(|file| file.ends_with(suffix)) {
+                let path = dir.join(&file);
+                let size = disk.open(&path, OpenMode::Read).and_then(|opened| opened.len());
+                let size = size.map_err(|error| failed("read", &path, error))?;
+                sizes.insert(file, size);
+            }
+            Ok(sizes)
         })
         .await
     }
 
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {
-        let (disk, path) = (self.disk.clone(), self.dir.join(file));
+        let disk = self.disk.clone();
+        let path = self.dir.join(file);
         blocking(move || {
             atomic_file::replace_bytes(&*disk, &path, &bytes).map_err(|error| failed("write", &path, error))
         })

@@ -39,7 +39,7 @@ impl Target {
         bucket::Bucket::new(url).map(Target::Bucket)
     }
 
-    /// The name of a file for people.
+    /// The full name of a file, for messages.
     pub fn shown(&self, file: &str) -> String {
         format!("{self}/{file}")
     }

@@ -1,7 +1,7 @@
 //! The calls by which a client of several partitions notices another history.
 
-use super::Cluster;
 use super::last_read::LastRead;
+use super::{Cluster, Retry};
 use crate::client::{Client, Start};
 use crate::consumer::Seen;
 use crate::error::Error;
@@ -71,7 +71,7 @@ impl Cluster {
             seen.check(&client).await?;
             client.commit_offsets(request.clone()).await
         };
-        self.write(commit, true).await
+        self.write(commit, Retry::Always).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sends the requests of a group's member in Kafka's protocol. Every node passes them to the leader.
+//! Sends the requests of a group's member in the Kafka protocol. Every node passes them to the leader.
 
 use super::Cluster;
 use super::tries::Tries;
@@ -25,7 +25,7 @@ impl Coordinator {
     /// response, and the reason if the response has one. A request that `waits` for other members has no time limit.
     ///
     /// # Errors
-    /// If no leader has answered within the call timeout.
+    /// If no leader has responded within the call timeout.
     pub async fn call<R: Request>(
         &mut self,
         request: &R,
@@ -38,21 +38,22 @@ impl Coordinator {
             let error = match self.connection(tries.deadline).await {
                 Ok((address, mut connection)) => {
                     let sent = clock::now();
-                    let error = match clock::timeout(self.try_max, connection.call(request)).await {
-                        Ok(Ok(response)) if !code(&response).0.is_retriable() => {
-                            self.cluster.resolver.answered(&address);
-                            self.connected = Some((address, connection));
-                            return Ok((response, sent));
+                    let result = clock::timeout(self.try_max, connection.call(request)).await;
+                    let error = match result {
+                        Ok(Ok(response)) => {
+                            let (code, reason) = code(&response);
+                            if !code.is_retriable() {
+                                self.cluster.resolver.answered(&address);
+                                self.connected = Some((address, connection));
+                                return Ok((response, sent));
+                            }
+                            Error::Server(retriable_error(reason))
                         }
-                        Ok(Ok(response)) => Error::Server(match code(&response).1 {
-                            "" => ApiError::NoLeader,
-                            reason => ApiError::NotReady { what: reason.to_owned() },
-                        }),
                         Ok(Err(_)) => Error::ConnectionBroken,
-                        // The next connection shows whether the node still runs.
+                        // The next connection shows whether the node is still running.
                         Err(_) if waits => {
                             tries = Tries::new(call_timeout);
-                            self.cluster.resolver.ask_again();
+                            self.cluster.resolver.request_refresh();
                             continue;
                         }
                         Err(elapsed) => Error::Deadline { after: elapsed.after },
@@ -62,6 +63,7 @@ impl Coordinator {
                 }
                 Err(error) => error,
             };
+
             if !tries.again(&self.cluster.resolver).await {
                 return Err(error);
             }
@@ -73,6 +75,7 @@ impl Coordinator {
         if let Some(connected) = self.connected.take() {
             return Ok(connected);
         }
+
         let picked = self.cluster.resolver.for_produce(deadline).await?;
         let open = Connection::open(&picked.client.options.dialer, &picked.address);
         let error = match clock::timeout(self.try_max, open).await {
@@ -83,4 +86,8 @@ impl Coordinator {
         self.cluster.resolver.failed(&picked.address);
         Err(error)
     }
+}
+
+fn retriable_error(reason: &str) -> ApiError {
+    if reason.is_empty() { ApiError::NoLeader } else { ApiError::NotReady { what: reason.to_owned() } }
 }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the client avoids an address after a failure, if there is another address. The time doubles with each
-/// further failure, up to `AVOIDED_MOST`.
-const AVOIDED_LEAST: Duration = Duration::from_millis(500);
-const AVOIDED_MOST: Duration = Duration::from_secs(8);
+/// further failure, up to `AVOIDED_MAX`.
+const AVOIDED_MIN: Duration = Duration::from_millis(500);
+const AVOIDED_MAX: Duration = Duration::from_secs(8);
 
-/// The last failure of each address. An address that answers is removed.
+/// The last failure of each address. An address that responds is removed.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     failed: BTreeMap<String, Failure>,
@@ -30,10 +30,10 @@ impl Failure {
 impl Health {
     pub fn failed(&mut self, address: &str, now: Instant) {
         let avoided_for = match self.failed.get(address) {
-            None => AVOIDED_LEAST,
+            None => AVOIDED_MIN,
             // The same outage: one outage may fail many calls.
             Some(before) if before.is_recent(now) => before.avoided_for,
-            Some(before) => (before.avoided_for * 2).min(AVOIDED_MOST),
+            Some(before) => (before.avoided_for * 2).min(AVOIDED_MAX),
         };
         self.failed.insert(address.to_owned(), Failure { at: now, avoided_for });
     }
@@ -69,7 +69,7 @@ mod tests {
         health.answered("a");
         assert_eq!(health.best(&all, start), Some(&all[0]));
         health.failed("a", start);
-        assert_eq!(health.best(&all, start + AVOIDED_LEAST * 2), Some(&all[0]));
+        assert_eq!(health.best(&all, start + AVOIDED_MIN * 2), Some(&all[0]));
         assert_eq!(health.best(&[], start), None);
     }
 

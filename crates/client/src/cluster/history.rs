@@ -84,7 +84,8 @@ impl History {
         let last = LastRead::in_answer(&answer, end - 1);
         let mut known = self.known();
         known.runs.add(answer.run_id);
-        (known.last, known.is_answered) = (last, true);
+        known.last = last;
+        known.is_answered = true;
         Ok((answer.batches, end))
     }
 

@@ -1,4 +1,4 @@
-//! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and repeats
+//! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and retries
 //! failed calls where this cannot write records twice.
 
 mod compare;
@@ -27,7 +27,7 @@ pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};
 pub use tail::ClusterTail;
 pub use topic_tail::{TailError, TopicTail};
-pub(crate) use tries::{PAUSE_LEAST, next_pause};
+pub(crate) use tries::{BACKOFF_MIN, next_backoff};
 
 use crate::client::{Client, Fetch, Start};
 use crate::conditions::Conditions;
@@ -45,8 +45,24 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tries::Tries;
 
-/// [`Cluster::produce`] keeps the producers of so many topics. Each has a stream, and a node limits their number.
+/// [`Cluster::produce`] keeps the producers of this many topics. Each has a stream, and a node limits their number.
 const PRODUCERS_MAX: usize = 512;
+
+/// Which failed attempts of a write may be retried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Retry {
+    /// The write is idempotent.
+    Always,
+    /// Only attempts that certainly wrote nothing.
+    IfNotWritten,
+}
+
+/// Which node gets the first attempt of a read.
+#[derive(Debug, Clone, Copy)]
+enum Prefer {
+    Leader,
+    Follower,
+}
 
 /// A client of a cluster. Clones share the connections.
 ///
@@ -64,7 +80,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates a client of the cluster of the nodes at `seeds`. A seed is `host:port`; the host name may have several
-    /// addresses. One node that answers is enough to find the others. Call this function inside an async runtime,
+    /// addresses. One node that responds is enough to find the others. Call this function inside an async runtime,
     /// because it spawns a task.
     ///
     /// # Errors
@@ -100,7 +116,7 @@ impl Cluster {
     }
 
     /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
-    /// with this id is deleted, also if a new topic has its name. A node then reads without a question to the leader.
+    /// with this id is deleted, even if a new topic has its name. A node then reads without asking the leader.
     pub fn topic_id(&self, id: u32) -> Cluster {
         Cluster { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
     }
@@ -121,10 +137,10 @@ impl Cluster {
     /// # Errors
     /// [`Error::outcome`] tells whether the record may be in the log.
     pub async fn produce(&self, record: Record) -> Result<Delivered, Error> {
-        self.shared_producer()
-            .send_in_span(self.target.partition, record, self.trace.clone().map(Box::new))
-            .await?
-            .await
+        let producer = self.shared_producer();
+        let trace = self.trace.clone().map(Box::new);
+        let delivery = producer.send_in_span(self.target.partition, record, trace).await?;
+        delivery.await
     }
 
     /// The producer of all calls of [`Cluster::produce`] for this topic. A producer ends if its topic is fenced or
@@ -138,6 +154,7 @@ impl Cluster {
             None if producers.len() >= PRODUCERS_MAX => drop(producers.pop_last()),
             _ => {}
         }
+
         let ClusterOptions { call_timeout, try_max, .. } = self.options;
         let delivery_timeout = if call_timeout.is_zero() { try_max } else { call_timeout };
         let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
@@ -149,45 +166,50 @@ impl Cluster {
     /// Appends `records` as one atomic batch. Returns when the records are on the disks of a majority.
     ///
     /// # Errors
-    /// [`Error::outcome`] tells whether the records may be in the log. A try with an unknown outcome is repeated only
-    /// with a producer id: see [`Cluster::produce_if`].
+    /// [`Error::outcome`] tells whether the records may be in the log. An attempt with an unknown outcome is retried
+    /// only with a producer id: see [`Cluster::produce_if`].
     pub async fn produce_batch(&self, records: Vec<Record>) -> Result<Produced, Error> {
         self.produce_if(records, &Conditions::default()).await
     }
 
-    /// Like [`Cluster::produce_batch`], but appends only if the conditions hold. With a producer id the client repeats the
-    /// request until there is an answer, because the log appends it only once.
+    /// Like [`Cluster::produce_batch`], but appends only if the conditions hold. With a producer id the client retries
+    /// the request until there is a response, because the log appends it only once.
     ///
     /// # Errors
     /// Those of [`Cluster::produce_batch`], and one for each condition.
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
         let records = &records;
         let call = |client: Client| async move { client.produce_if(records.clone(), conditions).await };
-        self.write(call, conditions.producer.is_some()).await
+        let retry = if conditions.producer.is_some() { Retry::Always } else { Retry::IfNotWritten };
+        self.write(call, retry).await
     }
 
-    /// Calls the leader. Repeats a try with an unknown outcome only if the call is `repeatable`.
-    async fn write<T, F>(&self, call: impl Fn(Client) -> F, repeatable: bool) -> Result<T, Error>
+    /// Calls the leader, and retries after transient errors as far as `retry` allows.
+    async fn write<T, F>(&self, call: impl Fn(Client) -> F, retry: Retry) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut tries = Tries::new(self.options.call_timeout);
         loop {
             let picked = self.resolver.for_produce(tries.deadline).await.map_err(|error| tries.gave_up(error))?;
-            let error = match tries.with_timeout(Box::pin(call(self.bound(picked.client)))).await {
-                Ok(answer) => {
+            let attempt = Box::pin(call(self.bound(picked.client)));
+            let error = match tries.with_timeout(attempt).await {
+                Ok(response) => {
                     self.resolver.answered(&picked.address);
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) => error,
             };
-            let is_unknown = error.outcome() == Outcome::Unknown;
+
             if !error.is_passing() {
                 return Err(tries.gave_up(error));
             }
             self.resolver.failed(&picked.address);
+
+            let is_unknown = error.outcome() == Outcome::Unknown;
             tries.maybe_written |= is_unknown;
-            if (is_unknown && !repeatable) || !tries.again(&self.resolver).await {
+            let may_retry = retry == Retry::Always || !is_unknown;
+            if !may_retry || !tries.again(&self.resolver).await {
                 return Err(tries.gave_up(error));
             }
         }
@@ -206,13 +228,13 @@ impl Cluster {
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
-        self.ask(|client| async move { client.fetch(fetch).await }, fetch.wait, false).await
+        self.ask(|client| async move { client.fetch(fetch).await }, fetch.wait, Prefer::Follower).await
     }
 
     /// The offset that the next record will get.
     ///
     /// # Errors
-    /// If no node answers.
+    /// If no node responds.
     pub async fn next_offset(&self) -> Result<u64, Error> {
         Ok(self.offsets().await?.end)
     }
@@ -220,16 +242,16 @@ impl Cluster {
     /// The offsets of the records that the partition has now, as the leader knows them.
     ///
     /// # Errors
-    /// If no node answers.
+    /// If no node responds.
     pub async fn offsets(&self) -> Result<Range<u64>, Error> {
-        // No partition is this long, so the answer is an error with the valid offsets.
+        // No partition is this long, so the response is an error with the valid offsets.
         match self.consume(u64::MAX).await {
             Ok(_) => Err(Error::BadAnswer { what: "a record at an impossible offset" }),
             Err(error) => error.out_of_range().ok_or(error),
         }
     }
 
-    /// Reads one partition from `start` on, and then its new records. Goes on if a node fails: see [`ClusterTail`].
+    /// Reads one partition from `start` on, and then its new records. Continues if a node fails: see [`ClusterTail`].
     pub fn tail(&self, start: Start) -> ClusterTail {
         ClusterTail::new(self.clone(), start)
     }
@@ -247,7 +269,7 @@ impl Cluster {
     /// The nodes of the cluster, and the non-members that the asked node knows by gossip.
     ///
     /// # Errors
-    /// If no node answers.
+    /// If no node responds.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
         self.read(|client| async move { client.members().await }).await
     }
@@ -264,33 +286,42 @@ impl Cluster {
         client.in_span(self.trace.clone()).with_target(self.target.clone())
     }
 
-    /// Makes one try at a node for reads.
+    /// Makes one attempt at a node for reads.
     pub(crate) async fn read_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let Picked { address, client } = self.resolver.for_consume(clock::now() + self.options.call_timeout).await?;
-        self.resolver.noted(&address, call(self.bound(client)).await)
+        let result = call(self.bound(client)).await;
+        self.resolver.noted(&address, result)
     }
 
-    /// Makes one try at a node for writes.
+    /// Makes one attempt at a node for writes.
     pub(crate) async fn write_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let Picked { address, client } = self.resolver.for_produce(clock::now() + self.options.call_timeout).await?;
-        self.resolver.noted(&address, call(self.bound(client)).await)
+        let result = call(self.bound(client)).await;
+        self.resolver.noted(&address, result)
     }
 
     async fn read<T, F>(&self, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.ask(call, Duration::ZERO, false).await
+        self.ask(call, Duration::ZERO, Prefer::Follower).await
     }
 
-    /// Repeats a call that does no harm twice. `at_leader`: the leader gets the first try, and otherwise a follower.
-    async fn ask<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration, at_leader: bool) -> Result<T, Error>
+    async fn read_at_leader<T, F>(&self, call: impl Fn(Client) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        self.ask(call, Duration::ZERO, Prefer::Leader).await
+    }
+
+    /// Makes an idempotent call, and retries after transient errors. `wait` extends the call timeout.
+    async fn ask<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration, prefer: Prefer) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -299,25 +330,32 @@ impl Cluster {
         let timeout = self.options.call_timeout;
         let mut tries = Tries::new(if timeout.is_zero() { timeout } else { timeout + wait });
         loop {
-            let picked = match at_leader {
-                true => self.resolver.for_produce(tries.deadline).await?,
-                false => self.resolver.for_consume(tries.deadline).await?,
+            let picked = match prefer {
+                Prefer::Leader => self.resolver.for_produce(tries.deadline).await?,
+                Prefer::Follower => self.resolver.for_consume(tries.deadline).await?,
             };
-            match tries.with_timeout(Box::pin(call(self.bound(picked.client)))).await {
-                Ok(answer) => {
+            let attempt = Box::pin(call(self.bound(picked.client)));
+            let error = match tries.with_timeout(attempt).await {
+                Ok(response) => {
                     self.resolver.answered(&picked.address);
-                    return Ok(answer);
+                    return Ok(response);
                 }
-                Err(error) if !error.is_passing() => return Err(error),
-                Err(error) => {
-                    self.resolver.failed(&picked.address);
-                    if !tries.again(&self.resolver).await {
-                        return Err(not_ready.filter(|_| !matches!(error, Error::Server(_))).unwrap_or(error));
-                    }
-                    if matches!(error, Error::Server(seedlog_api::ApiError::NotReady { .. })) {
-                        not_ready = Some(error);
-                    }
-                }
+                Err(error) => error,
+            };
+
+            if !error.is_passing() {
+                return Err(error);
+            }
+            self.resolver.failed(&picked.address);
+
+            if !tries.again(&self.resolver).await {
+                return match error {
+                    Error::Server(_) => Err(error),
+                    _ => Err(not_ready.unwrap_or(error)),
+                };
+            }
+            if matches!(error, Error::Server(seedlog_api::ApiError::NotReady { .. })) {
+                not_ready = Some(error);
             }
         }
     }

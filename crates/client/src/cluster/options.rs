@@ -4,7 +4,7 @@ use seedlog_records::Compression;
 use seedlog_runtime::rpc::Dialer;
 use std::time::Duration;
 
-/// The most unanswered requests of a produce stream, for all partitions together.
+/// The maximum number of unanswered requests of a produce stream, for all partitions together.
 pub(super) const REQUESTS_MAX: usize = 128;
 pub(super) const BATCH_RECORDS_MAX: usize = 8192;
 
@@ -13,10 +13,10 @@ pub(super) const BATCH_RECORDS_MAX: usize = 8192;
 pub struct ClusterOptions {
     /// How to connect: without TLS by default.
     pub dialer: Dialer,
-    /// How long a call may take with all its tries. Zero: the call tries each address once.
+    /// How long a call may take with all its attempts. Zero: the call tries each address once.
     pub call_timeout: Duration,
-    /// How long a node may take to answer, before the client tries another node. This should be longer than a
-    /// node waits for a leader (5 s by default): the node then answers that nothing was written.
+    /// How long a node may take to respond, before the client tries another node. This should be longer than a
+    /// node waits for a leader (5 s by default): the node then responds that nothing was written.
     pub try_max: Duration,
     /// How often the client asks the nodes for the members and the leader. After a failure it asks at once. A
     /// producer asks as often whether its topic has more partitions.
@@ -44,7 +44,7 @@ impl Default for ClusterOptions {
 /// Options of a [`Producer`](super::Producer).
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
-    /// An id that the caller stores, to go on after a restart. By default the producer registers an id of its own.
+    /// An id that the caller stores, to continue after a restart. By default the producer registers an id of its own.
     pub resume: Option<Resume>,
     /// About how much memory the records without a result may take, 4 GiB at most. `send` waits for free space.
     pub buffer_bytes_max: usize,
@@ -52,8 +52,8 @@ pub struct ProducerOptions {
     pub batch_records_max: usize,
     /// The codec for the batches. The log stores and serves them compressed.
     pub compression: Compression,
-    /// About how long a record is tried. A try that has begun may end later. Without `continue_on_error`: how long the
-    /// producer repeats failed requests without an acknowledgement.
+    /// About how long a record is retried. An attempt in progress may end later. Without `continue_on_error`: how long
+    /// the producer retries without getting an acknowledgement.
     pub delivery_timeout: Duration,
     /// Send the records after a failed one. Otherwise the first failure ends the producer, and each partition has a
     /// prefix of its records.
@@ -83,18 +83,18 @@ impl Default for ProducerOptions {
 /// The position of a producer that runs several times with the same id, and appends only what the log lacks.
 ///
 /// The log compares sequences, not contents. So **each run must send the same records to the same partitions**, and a
-/// record without a key must name its partition if there are several. Store the id of the topic, too: see
+/// record without a key must name its partition if there are several. Store the topic id, too: see
 /// [`Cluster::topic_id`](super::Cluster::topic_id).
 ///
 /// The batches of two runs may differ, and those of an earlier run may arrive late. If the log has a record and no
 /// longer knows its offset, the result is [`ApiError::SequenceTooOld`](crate::ApiError::SequenceTooOld), and the
-/// producer goes on. Any other error ends the producer: it never raises its epoch or takes another id.
+/// producer continues. Any other error ends the producer: it never raises its epoch or takes another id.
 /// [`Error::outcome`](crate::Error::outcome) says nothing about earlier runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resume {
     /// From [`Cluster::register_producer`](super::Cluster::register_producer). Store it before the first run.
     pub producer_id: u64,
     /// For each partition, the sequence of the first record that this run sends there: 0 in the first run. The log must
-    /// have all earlier records. Keys are spread over these partitions only, also if the topic has grown.
+    /// have all earlier records. Keys are spread over these partitions only, even if the topic has grown.
     pub sequences: Vec<u32>,
 }

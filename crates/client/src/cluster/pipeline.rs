@@ -35,7 +35,7 @@ pub(super) struct Pipeline {
     batch_bytes_max: usize,
     /// How far the deadlines of the records in a batch may differ.
     deadline_spread: Duration,
-    /// The registered id, for queues that begin anew.
+    /// The registered id, for queues that start over.
     id: Option<u64>,
     /// By partition. Empty until the topic is described.
     queues: Vec<Queue>,
@@ -48,7 +48,7 @@ pub(super) struct Pipeline {
     turn: u32,
     /// The unanswered requests of the stream, in their order.
     in_flight: VecDeque<InFlight>,
-    /// The log has refused a batch. Nothing is sent until all answers are there, so that no batch stays in doubt.
+    /// The log has refused a batch. Nothing is sent until all responses are there, so that no batch stays in doubt.
     is_draining: bool,
     /// Batches without callers do not count for the buffer. No new batch is sent while one exists, which bounds them.
     has_abandoned: bool,
@@ -145,47 +145,66 @@ impl Pipeline {
         self.id = Some(id);
     }
 
-    /// When the oldest record fails that is not in flight. Without `continue_on_error`: when all records fail.
+    /// The earliest deadline of a record that is not in flight. Without `continue_on_error`: when all records fail.
     pub fn next_deadline(&self) -> Option<Instant> {
         if !self.expires() {
             return (!self.is_empty()).then_some(self.due);
         }
-        self.queues.iter().filter_map(Queue::next_deadline).chain(self.unrouted.front().map(|it| it.deadline)).min()
+        let queued = self.queues.iter().filter_map(Queue::next_deadline);
+        let unrouted = self.unrouted.front().map(|entry| entry.deadline);
+        queued.chain(unrouted).min()
     }
 
     /// The next batch for the stream, which is in flight from now on. The partitions take turns. With `old_only`, only
     /// batches that were sent before.
     pub fn next(&mut self, old_only: bool) -> Option<Request> {
-        let id = self.id.filter(|_| !self.is_draining && self.in_flight.len() < REQUESTS_MAX)?;
-        let may_go = |partition: &&u32| {
-            let Queue { batches, sent, .. } = &self.queues[**partition as usize];
-            let batch = &batches[*sent];
-            let sticky = || self.in_flight.iter().filter(|request| request.is_sticky).count();
-            let gathers = *sent >= PARTIAL_MAX || (batch.is_sticky && sticky() >= PARTIAL_MAX);
-            *sent < IN_FLIGHT_MAX
-                && (batch.is_closed || !gathers)
-                && (batch.was_sent || !(old_only || self.has_abandoned))
-        };
-        let partition = *self.unsent.range(self.turn..).chain(self.unsent.range(..self.turn)).find(may_go)?;
+        let id = self.id?;
+        if self.is_draining || self.in_flight.len() >= REQUESTS_MAX {
+            return None;
+        }
+
+        let round_robin = self.unsent.range(self.turn..).chain(self.unsent.range(..self.turn));
+        let partition = round_robin.copied().find(|partition| self.may_send(*partition, old_only))?;
         self.turn = partition + 1;
+
         let queue = &mut self.queues[partition as usize];
-        let before: u32 = queue.batches.range(..queue.sent).map(|batch| batch.count()).sum();
+        let records_in_flight: u32 = queue.batches.range(..queue.sent).map(|batch| batch.count()).sum();
+        let records_before = queue.written + u64::from(records_in_flight);
+        let position = queue.position.get_or_insert(ProducerSequence { id, epoch: 0, sequence: 0 });
         let conditions = Conditions {
-            producer: Some(queue.position.get_or_insert(ProducerSequence { id, epoch: 0, sequence: 0 }).after(before)),
-            expected_offset: self
-                .options
-                .expected_offset
-                .map(|first| first.saturating_add(queue.written + u64::from(before))),
+            producer: Some(position.after(records_in_flight)),
+            expected_offset: self.options.expected_offset.map(|first| first.saturating_add(records_before)),
             fencing_token: self.options.fencing_token,
         };
+
         if queue.sent + 1 == queue.batches.len() {
             self.unsent.remove(&partition);
         }
         let batch = &mut queue.batches[queue.sent];
-        (batch.is_closed, batch.was_sent) = (true, true);
+        batch.is_closed = true;
+        batch.was_sent = true;
         self.in_flight.push_back(InFlight { partition, was_first: queue.sent == 0, is_sticky: batch.is_sticky });
         queue.sent += 1;
         Some(Request { partition, records: batch.records.clone(), conditions, trace: batch.trace.as_deref().cloned() })
+    }
+
+    /// Whether the first unsent batch of the partition may be sent now.
+    fn may_send(&self, partition: u32, old_only: bool) -> bool {
+        let queue = &self.queues[partition as usize];
+        let batch = &queue.batches[queue.sent];
+        if queue.sent >= IN_FLIGHT_MAX {
+            return false;
+        }
+        if !batch.was_sent && (old_only || self.has_abandoned) {
+            return false;
+        }
+        if batch.is_closed {
+            return true;
+        }
+
+        let sticky_in_flight = || self.in_flight.iter().filter(|request| request.is_sticky).count();
+        let keeps_filling = queue.sent >= PARTIAL_MAX || (batch.is_sticky && sticky_in_flight() >= PARTIAL_MAX);
+        !keeps_filling
     }
 
     /// The stream did not take the last batch from [`Pipeline::next`]. [`Pipeline::broken`] must follow.
@@ -199,68 +218,99 @@ impl Pipeline {
     ///
     /// # Errors
     /// If the producer must leave the stream. [`Pipeline::broken`] must follow.
-    pub fn answered(&mut self, answer: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
+    pub fn answered(&mut self, response: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
         let request = self.in_flight.pop_front().ok_or(Error::BadAnswer { what: "an answer without a request" })?;
-        match self.queues[request.partition as usize].answer(answer, request.was_first, &mut self.results) {
+        match self.queues[request.partition as usize].handle_response(response, request.was_first, &mut self.results) {
             Ok(()) => self.has_abandoned = self.has_abandoned && self.queues.iter().any(Queue::has_abandoned),
             Err(error) if error.is_passing() || error.outcome() == Outcome::Unknown => return Err(error),
             Err(_) => self.is_draining = true,
         }
+
         self.not_ready = None;
         self.due = now + self.options.delivery_timeout;
         if self.is_draining && self.is_idle() {
             self.recover();
         }
-        self.ended.clone().map_or(Ok(()), Err)
+        match &self.ended {
+            Some(why) => Err(why.clone()),
+            None => Ok(()),
+        }
     }
 
-    /// No further answer comes: handles the refusals, and prepares to send all other batches again.
+    /// Handles the refusals, and prepares to resend all other batches. No more responses may arrive.
     fn recover(&mut self) {
         self.in_flight.clear();
         self.is_draining = false;
-        self.queues.iter_mut().for_each(Queue::rewind);
+
         // A queue that ends the producer must not keep the others from reporting what the log has.
-        let ends = self.queues.iter_mut().filter_map(|queue| queue.recover(&self.options, &mut self.results).err());
-        match ends.reduce(|first, _| first) {
+        let mut first_fatal = None;
+        for queue in &mut self.queues {
+            queue.rewind();
+            if let Err(fatal) = queue.recover(&self.options, &mut self.results) {
+                first_fatal.get_or_insert(fatal);
+            }
+        }
+
+        match first_fatal {
             Some(why) => self.end(&why),
             None => self.review(),
         }
     }
 
-    /// Updates what follows from the queues, after they have dropped or renumbered batches.
+    /// Updates the state that is derived from the queues, after they have dropped or renumbered batches.
     fn review(&mut self) {
-        if self.id.take_if(|id| self.queues.iter().any(|queue| queue.spent_id == Some(*id))).is_some() {
-            self.queues.iter_mut().filter(|queue| !queue.is_in_doubt()).for_each(|queue| queue.renumber(None));
+        let is_id_spent = self.id.is_some() && self.queues.iter().any(|queue| queue.spent_id == self.id);
+        if is_id_spent {
+            self.id = None;
+            for queue in &mut self.queues {
+                if !queue.is_in_doubt() {
+                    queue.renumber(None);
+                }
+            }
         }
+
         self.has_abandoned = self.queues.iter().any(Queue::has_abandoned);
         let unsent = (0..).zip(&self.queues).filter(|(_, queue)| queue.sent < queue.batches.len());
         self.unsent = unsent.map(|(partition, _)| partition).collect();
     }
 
-    /// The stream has ended with `error`, or did not open. Fails all records if no further try can succeed. Without
-    /// `continue_on_error`, also ends the producer, and does so when there is no time for another try.
+    /// The stream has ended with `error`, or did not open. Fails all records if no further attempt can succeed. Without
+    /// `continue_on_error`, also ends the producer, and does so when there is no time for another attempt.
     /// `once_more`: try again even if the time is over, because one node was not tried yet.
     pub fn broken(&mut self, error: &Error, now: Instant, once_more: bool) {
         self.recover();
+
         let error = &self.most_informative(error);
         let due = if self.is_empty() { now + self.options.delivery_timeout } else { self.due };
         let is_late = now >= due && !once_more;
-        match (self.options.continue_on_error, error.is_passing()) {
-            _ if matches!(error, Error::Server(refused) if refused.is_final_for_the_producer()) => self.end(error),
-            _ if matches!(error, Error::OtherHistory { .. }) => self.end(error),
-            (false, passes) if is_late || !passes => self.end(error),
-            (true, false) => self.give_up(|_| true, error),
-            _ => {}
+        let is_fatal = match error {
+            Error::Server(refused) => refused.is_final_for_the_producer(),
+            Error::OtherHistory { .. } => true,
+            _ => false,
+        };
+
+        if is_fatal {
+            self.end(error);
+        } else if self.options.continue_on_error {
+            if !error.is_passing() {
+                self.give_up(|_| true, error);
+            }
+        } else if is_late || !error.is_passing() {
+            self.end(error);
         }
     }
 
     /// The error to report after `error`. A node that names the missing voters says more than a connection that
     /// failed afterwards.
     pub fn most_informative(&mut self, error: &Error) -> Error {
-        match error {
-            Error::Server(ApiError::NotReady { .. }) => self.not_ready.insert(error.clone()).clone(),
-            Error::Server(_) => error.clone(),
-            _ => self.not_ready.clone().filter(|_| error.is_passing()).unwrap_or_else(|| error.clone()),
+        if matches!(error, Error::Server(ApiError::NotReady { .. })) {
+            self.not_ready = Some(error.clone());
+        }
+
+        let is_connection_error = error.is_passing() && !matches!(error, Error::Server(_));
+        match &self.not_ready {
+            Some(not_ready) if is_connection_error => not_ready.clone(),
+            _ => error.clone(),
         }
     }
 
@@ -268,7 +318,9 @@ impl Pipeline {
     pub fn end(&mut self, why: &Error) {
         self.ended.get_or_insert_with(|| why.clone());
         self.in_flight.clear();
-        self.queues.iter_mut().for_each(|queue| queue.end(why, self.options.resume.is_some(), &mut self.results));
+        for queue in &mut self.queues {
+            queue.end(why, self.options.resume.is_some(), &mut self.results);
+        }
         self.give_up(|_| true, why);
     }
 
@@ -285,9 +337,13 @@ impl Pipeline {
     }
 
     fn give_up(&mut self, is_due: impl Fn(Instant) -> bool, last: &Error) {
-        self.queues.iter_mut().for_each(|queue| queue.give_up(&is_due, last, &mut self.results));
-        let due = self.unrouted.iter().take_while(|entry| is_due(entry.deadline)).count();
-        self.results.failed(self.unrouted.drain(..due).map(|entry| entry.caller).collect(), last, false);
+        for queue in &mut self.queues {
+            queue.give_up(&is_due, last, &mut self.results);
+        }
+
+        let due_count = self.unrouted.iter().take_while(|entry| is_due(entry.deadline)).count();
+        let callers = self.unrouted.drain(..due_count).map(|entry| entry.caller).collect();
+        self.results.failed(callers, last, false);
         self.review();
     }
 }

@@ -36,8 +36,8 @@ const REQUEST_BYTES: usize = 2048;
 /// decides whether the later records are still sent.
 ///
 /// Call [`Producer::close`] at the end, or wait for all deliveries. A dropped producer still sends the records that it
-/// has, but only while the runtime runs. If the runtime ends first, the producer logs an error with the number of records
-/// that may be lost.
+/// has, but only while the runtime runs. If the runtime ends first, the producer logs an error with the number of
+/// records that may be lost.
 ///
 /// ```
 /// # #[tokio::main]
@@ -88,15 +88,24 @@ impl Producer {
         let memory = Arc::new(Semaphore::new(memory_max as usize));
         let random = seedlog_runtime::rng("first partition").random();
         let mut pipeline = Pipeline::new(options.clone(), memory.clone(), random, clock::now());
+
         if let Some(Resume { producer_id, sequences }) = &options.resume {
             let sequence = sequences.iter().copied().max().unwrap_or(0);
-            check_producer(ProducerSequence { id: *producer_id, epoch: 0, sequence })
-                .unwrap_or_else(|bad| pipeline.end(&bad));
+            if let Err(invalid) = check_producer(ProducerSequence { id: *producer_id, epoch: 0, sequence }) {
+                pipeline.end(&invalid);
+            }
         }
-        let (pipeline, partition) = (Mutex::new(pipeline), target.partition);
-        let shared =
-            Arc::new(Shared { pipeline, work: Notify::new(), closed: false.into(), over: Notify::new(), options });
-        drop(seedlog_runtime::spawn(Sending::new(resolver, shared.clone(), target, trace).run()));
+
+        let partition = target.partition;
+        let shared = Arc::new(Shared {
+            pipeline: Mutex::new(pipeline),
+            work: Notify::new(),
+            closed: false.into(),
+            over: Notify::new(),
+            options,
+        });
+        let sending = Sending::new(resolver, shared.clone(), target, trace);
+        drop(seedlog_runtime::spawn(sending.run()));
         Producer { shared, partition, memory, memory_max }
     }
 
@@ -128,15 +137,18 @@ impl Producer {
         if bytes > max {
             return Err(Error::RequestTooLarge { bytes, max });
         }
+
         let share = u32::try_from(bytes + ENTRY_BYTES).unwrap_or(u32::MAX).min(self.memory_max);
         // The semaphore is never closed.
         let memory = self.memory.acquire_many(share).await.map_err(|_| Error::StreamEnded)?;
+
         let deadline = clock::now() + self.shared.options.delivery_timeout;
         let (settled, delivery) = oneshot::channel();
         let entry = Entry { record, partition, bytes, deadline, trace, caller: Caller { settled, memory: share } };
         let has_work = self.shared.pipeline().push(entry)?;
         // The pipeline returns the permits of a whole batch at once.
         memory.forget();
+
         if has_work {
             self.shared.work.notify_one();
         }
@@ -188,14 +200,17 @@ impl Future for Delivery {
     type Output = Settled;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Settled> {
-        Pin::new(&mut self.0).poll(cx).map(|settled| {
-            settled
-                .unwrap_or_else(|_| Err(Error::StreamBroken { why: "the task of the producer was aborted".to_owned() }))
+        let received = std::task::ready!(Pin::new(&mut self.0).poll(cx));
+        Poll::Ready(match received {
+            Ok(settled) => settled,
+            Err(_) => Err(Error::StreamBroken { why: "the task of the producer was aborted".to_owned() }),
         })
     }
 }
 
 /// An upper limit for the bytes of the record in a batch: its content, and the lengths and numbers around it.
 fn encoded_bytes(record: &Record) -> usize {
-    seedlog_api::record_bytes(record) + 28 + 8 * record.headers.len() + if record.r#type == 0 { 0 } else { 24 }
+    let framing_bytes = 28 + 8 * record.headers.len();
+    let type_header_bytes = if record.r#type == 0 { 0 } else { 24 };
+    seedlog_api::record_bytes(record) + framing_bytes + type_header_bytes
 }

@@ -1,5 +1,5 @@
 //! Finds the nodes of the cluster and the leader. It asks all known nodes at a regular interval, and at once when a
-//! call fails or an answer names another leader.
+//! call fails or a response names another leader.
 
 use super::health::Health;
 use super::options::{ClusterOptions, REQUESTS_MAX};
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// How long a node may take to answer with the members, and a name server with the addresses.
+/// How long a node may take to respond with the members, and a name server with the addresses.
 const ASK_MAX: Duration = Duration::from_secs(1);
 /// The shortest pause between two rounds. Many failures at the same time lead to one round.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -52,42 +52,58 @@ struct Shared {
 struct Known {
     health: Health,
     clients: BTreeMap<String, Client>,
-    /// The addresses of the seeds, from the last lookup, each with its seed.
-    resolved: Vec<(String, String)>,
+    /// The addresses of the seeds, from the last lookup.
+    resolved: Vec<ResolvedSeed>,
     /// Which follower serves the next read.
     turn: usize,
-    /// The id of the cluster, from the first answer.
+    /// The cluster id, from the first response.
     cluster_id: Option<String>,
-    /// Addresses at which another cluster answers, and the id of that cluster.
+    /// Addresses at which another cluster responds, and the id of that cluster.
     foreign: BTreeMap<String, String>,
     /// Why the last request for the members failed.
-    trouble: Option<String>,
+    last_error: Option<String>,
+}
+
+#[derive(Debug, Clone)]
+struct ResolvedSeed {
+    seed: String,
+    address: String,
+}
+
+/// The result of asking one node for the members.
+enum Report {
+    View(View),
+    /// The node responded, but knows no leader.
+    NoLeader(String),
+    Failed(String),
 }
 
 impl Known {
     /// The valid ones of the advertised addresses, and the seeds. The advertised addresses may be unreachable from
     /// here.
-    fn dialled(&self, advertised: Vec<String>) -> Vec<String> {
+    fn candidates(&self, advertised: Vec<String>) -> Vec<String> {
         let mut addresses = advertised;
         addresses.retain(|address| check_address(address).is_ok());
-        addresses.extend(self.resolved.iter().map(|(address, _)| address.clone()));
+        addresses.extend(self.resolved.iter().map(|resolved| resolved.address.clone()));
         addresses.retain(|address| !self.foreign.contains_key(address));
         addresses
     }
 
-    /// Checks that the answer from `address` is from this cluster.
+    /// Checks that the response from `address` is from this cluster.
     ///
     /// # Errors
-    /// If another cluster has answered.
+    /// If another cluster has responded.
     fn admit(&mut self, address: &str, reported: &View) -> Result<(), String> {
         // Some test servers do not set the id.
         if reported.cluster_id.is_empty() {
             return Ok(());
         }
-        if *self.cluster_id.get_or_insert_with(|| reported.cluster_id.clone()) == reported.cluster_id {
+        let expected_id = self.cluster_id.get_or_insert_with(|| reported.cluster_id.clone());
+        if *expected_id == reported.cluster_id {
             self.foreign.remove(address);
             return Ok(());
         }
+
         // A call reports only its last failure, which can be that of another address.
         if self.foreign.insert(address.to_owned(), reported.cluster_id.clone()).is_none() {
             tracing::warn!("the client does not use {address}: it belongs to another cluster, {}", reported.cluster_id);
@@ -125,19 +141,21 @@ impl Resolver {
         if seeds.is_empty() {
             return Err(BadAddress { address: String::new() });
         }
-        let (view, known) = (watch::channel(View::default()).0, Mutex::default());
+
+        let view = watch::channel(View::default()).0;
+        let known = Mutex::default();
         let shared = Arc::new(Shared { seeds, options, view, known, ask: Arc::default() });
-        let asking = seedlog_runtime::spawn(ask_on(shared.clone()));
+        let asking = seedlog_runtime::spawn(refresh_loop(shared.clone()));
         Ok(Resolver { shared, asking })
     }
 
-    /// The node for a produce: the leader, or if it does not answer another node, which forwards the records.
+    /// The node for a produce: the leader, or if it does not respond another node, which forwards the records.
     pub async fn for_produce(&self, deadline: Instant) -> Result<Picked, Error> {
         self.resolved(deadline).await?;
         self.pick(|view, _| view.addresses().cloned().collect())
     }
 
-    /// The node for a read: the followers in turn, or the leader if no follower answers.
+    /// The node for a read: the followers in turn, or the leader if no follower responds.
     pub async fn for_consume(&self, deadline: Instant) -> Result<Picked, Error> {
         self.resolved(deadline).await?;
         self.pick(|view, turn| {
@@ -153,18 +171,21 @@ impl Resolver {
     /// The address that [`Resolver::for_produce`] would choose now.
     pub fn best_for_produce(&self) -> Option<String> {
         let known = self.shared.known();
-        let addresses = known.dialled(self.shared.view.borrow().addresses().cloned().collect());
+        let addresses = known.candidates(self.shared.view.borrow().addresses().cloned().collect());
         known.health.best(&addresses, clock::now()).cloned()
     }
 
-    /// The id of the cluster, from the first answer.
+    /// The cluster id, from the first response.
     pub fn cluster_id(&self) -> Option<String> {
         self.shared.known().cluster_id.clone()
     }
 
-    /// The id of another cluster, if other clusters answer at all addresses.
+    /// The id of another cluster, if other clusters respond at all addresses.
     pub fn replaced_by(&self) -> Option<String> {
-        (self.count() == 0).then(|| self.shared.known().foreign.values().next().cloned()).flatten()
+        if self.count() > 0 {
+            return None;
+        }
+        self.shared.known().foreign.values().next().cloned()
     }
 
     pub fn refresh_every(&self) -> Duration {
@@ -173,11 +194,11 @@ impl Resolver {
 
     /// The number of addresses to try.
     pub fn count(&self) -> usize {
-        let addresses = self.shared.known().dialled(self.shared.view.borrow().addresses().cloned().collect());
+        let addresses = self.shared.known().candidates(self.shared.view.borrow().addresses().cloned().collect());
         addresses.into_iter().collect::<BTreeSet<_>>().len()
     }
 
-    /// The node at this address has answered.
+    /// The node at this address has responded.
     pub fn answered(&self, address: &str) {
         self.shared.known().health.answered(address);
     }
@@ -185,11 +206,11 @@ impl Resolver {
     /// The node at this address has failed: avoid it for a while, and then use a new connection.
     pub fn failed(&self, address: &str) {
         self.shared.failed(address);
-        self.ask_again();
+        self.request_refresh();
     }
 
     /// Another node may lead now.
-    pub fn ask_again(&self) {
+    pub fn request_refresh(&self) {
         self.shared.ask.notify_one();
     }
 
@@ -209,7 +230,7 @@ impl Resolver {
         match clock::timeout(timeout, view.wait_for(|view| view.leader.is_some())).await {
             Ok(_) => Ok(()),
             Err(_) => {
-                let why = self.shared.known().trouble.clone();
+                let why = self.shared.known().last_error.clone();
                 Err(Error::NoServer { why: why.unwrap_or_else(|| "no node that answers knows a leader".to_owned()) })
             }
         }
@@ -219,7 +240,7 @@ impl Resolver {
     fn pick(&self, addresses: impl FnOnce(&View, &mut usize) -> Vec<String>) -> Result<Picked, Error> {
         let mut known = self.shared.known();
         let addresses = addresses(&self.shared.view.borrow(), &mut known.turn);
-        let addresses = known.dialled(addresses);
+        let addresses = known.candidates(addresses);
         let best = known.health.best(&addresses, clock::now()).cloned();
         let Some(address) = best else { return Err(Error::NoServer { why: known.no_server() }) };
         let client = self.shared.client(&mut known, &address);
@@ -243,12 +264,16 @@ impl Shared {
         if let Some(client) = known.clients.get(address) {
             return Ok(client.clone());
         }
+
         let ClusterOptions { try_max, tail_records_max, .. } = self.options;
         // The node's certificate is for the name of the seed, and not for the address to which this name resolves.
-        let seed = known.resolved.iter().find(|(resolved, _)| resolved == address);
-        let dialer = self.options.dialer.clone();
+        let mut dialer = self.options.dialer.clone();
+        if let Some(resolved) = known.resolved.iter().find(|resolved| resolved.address == address) {
+            dialer = dialer.for_name(&resolved.seed);
+        }
+
         let options = Options {
-            dialer: seed.iter().fold(dialer, |dialer, (_, seed)| dialer.for_name(seed)),
+            dialer,
             response_timeout: try_max,
             in_flight_max: REQUESTS_MAX,
             continue_on_error: true,
@@ -265,68 +290,80 @@ impl Shared {
     async fn ask_all(&self) {
         let resolved = self.resolve().await;
         let mut addresses: Vec<String> = self.view.borrow().addresses().cloned().collect();
-        let seeds = resolved.iter().map(|(address, _)| address).filter(|address| !addresses.contains(address));
+        let seeds = resolved.iter().map(|resolved| &resolved.address).filter(|address| !addresses.contains(address));
         addresses.extend(seeds.cloned().collect::<Vec<_>>());
         {
             let mut known = self.known();
             known.clients.retain(|address, _| addresses.contains(address));
             known.resolved = resolved;
         }
+
         let ask = |address: String| async move {
-            let client = self.client(&mut self.known(), &address);
-            let answer = match client {
-                Ok(client) => clock::timeout(ASK_MAX, client.members()).await,
-                Err(bad) => return (address, Err(bad.to_string())),
-            };
-            let reported = match answer {
-                Ok(Ok(answer)) => Ok(View::of_servers(&answer.servers).ok_or_else(|| no_leader(&address, &answer))),
-                Ok(Err(error)) => Err(format!("{address}: {error}")),
-                Err(elapsed) => Err(format!("{address}: no answer within {:?}", elapsed.after)),
-            };
-            (address, reported)
+            let report = self.ask_one(&address).await;
+            (address, report)
         };
-        let mut asked: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
-        while let Some((address, reported)) = asked.next().await {
-            match reported {
-                // The address keeps its recent failures: this answer does not show that other calls succeed.
-                Ok(Ok(reported)) => {
+        let mut reports: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
+        while let Some((address, report)) = reports.next().await {
+            match report {
+                // The address keeps its recent failures: this response does not show that other calls succeed.
+                Report::View(reported) => {
                     let admitted = self.known().admit(&address, &reported);
                     if admitted.is_ok() {
                         self.view.send_if_modified(|view| view.learn(reported));
                     }
-                    self.known().trouble = admitted.err();
+                    self.known().last_error = admitted.err();
                 }
-                Ok(Err(trouble)) => self.known().trouble = Some(trouble),
-                Err(trouble) => {
+                Report::NoLeader(last_error) => self.known().last_error = Some(last_error),
+                Report::Failed(last_error) => {
                     self.failed(&address);
-                    self.known().trouble = Some(trouble);
+                    self.known().last_error = Some(last_error);
                 }
             }
         }
     }
 
-    /// Looks the seeds up. If no lookup succeeds, the earlier addresses stay.
-    async fn resolve(&self) -> Vec<(String, String)> {
+    async fn ask_one(&self, address: &str) -> Report {
+        let client = match self.client(&mut self.known(), address) {
+            Ok(client) => client,
+            Err(bad) => return Report::Failed(bad.to_string()),
+        };
+
+        match clock::timeout(ASK_MAX, client.members()).await {
+            Ok(Ok(response)) => match View::of_servers(&response.servers) {
+                Some(view) => Report::View(view),
+                None => Report::NoLeader(no_leader(address, &response)),
+            },
+            Ok(Err(error)) => Report::Failed(format!("{address}: {error}")),
+            Err(elapsed) => Report::Failed(format!("{address}: no answer within {:?}", elapsed.after)),
+        }
+    }
+
+    /// Looks up the seeds. If no lookup succeeds, returns the previous addresses.
+    async fn resolve(&self) -> Vec<ResolvedSeed> {
         let mut resolved = Vec::new();
         for seed in &self.seeds {
             match clock::timeout(ASK_MAX, seedlog_runtime::resolve(seed)).await {
-                Ok(Ok(found)) => resolved.extend(found.iter().map(|found| (found.to_string(), seed.clone()))),
-                Ok(Err(error)) => self.known().trouble = Some(format!("{seed}: {error}")),
-                Err(_) => self.known().trouble = Some(format!("{seed}: the name server does not answer")),
+                Ok(Ok(addresses)) => {
+                    for address in addresses {
+                        resolved.push(ResolvedSeed { seed: seed.clone(), address: address.to_string() });
+                    }
+                }
+                Ok(Err(error)) => self.known().last_error = Some(format!("{seed}: {error}")),
+                Err(_) => self.known().last_error = Some(format!("{seed}: the name server does not answer")),
             }
         }
         if resolved.is_empty() { self.known().resolved.clone() } else { resolved }
     }
 }
 
-/// Says why a node has named no leader. Only the answering node has a reason, also among the non-members.
-fn no_leader(address: &str, answer: &GetServersResponse) -> String {
-    let own = answer.servers.iter().chain(&answer.non_members).find(|server| !server.not_ready.is_empty());
+/// Says why a node has named no leader. Only the responding node has a reason, also among the non-members.
+fn no_leader(address: &str, response: &GetServersResponse) -> String {
+    let own = response.servers.iter().chain(&response.non_members).find(|server| !server.not_ready.is_empty());
     let why = own.map(|own| format!(", and is not ready: {}", own.not_ready)).unwrap_or_default();
     format!("{address} knows no leader{why}")
 }
 
-async fn ask_on(shared: Arc<Shared>) {
+async fn refresh_loop(shared: Arc<Shared>) {
     loop {
         shared.ask_all().await;
         let is_resolved = shared.view.borrow().leader.is_some();

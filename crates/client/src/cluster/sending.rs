@@ -3,7 +3,7 @@
 use super::options::ProducerOptions;
 use super::pipeline::Pipeline;
 use super::resolver::{Picked, Resolver};
-use super::tries::{PAUSE_LEAST, next_pause};
+use super::tries::{BACKOFF_MIN, next_backoff};
 use crate::client::Client;
 use crate::error::Error;
 use crate::produce_stream::{ProduceResults, ProduceSender};
@@ -79,39 +79,41 @@ impl Sending {
 
     pub async fn run(mut self) {
         let shared = self.shared.clone();
-        let mut pause = PAUSE_LEAST;
+        let mut pause = BACKOFF_MIN;
         // The number of failures since the last acknowledgement.
         let mut failures = 0;
-        let mut last = Error::NoServer { why: "the client asked none in time".to_owned() };
+        let mut last_error = Error::NoServer { why: "the client asked none in time".to_owned() };
         while shared.has_work().await {
-            shared.pipeline().expire(clock::now(), &last);
+            shared.pipeline().expire(clock::now(), &last_error);
             let Some(deadline) = shared.pipeline().next_deadline() else { continue };
+
             let mut acked = false;
-            let left = self.attempt(deadline, &last, &mut acked).await;
+            let result = self.attempt(deadline, &last_error, &mut acked).await;
             if acked {
-                (failures, pause) = (0, PAUSE_LEAST);
+                failures = 0;
+                pause = BACKOFF_MIN;
             }
-            if let Err(error) = left {
+            if let Err(error) = result {
                 failures += 1;
                 let once_more = failures < self.resolver.count();
                 shared.pipeline().broken(&error, clock::now(), once_more);
                 shared.over.notify_one();
-                last = shared.pipeline().most_informative(&error);
+                last_error = shared.pipeline().most_informative(&error);
             }
             if !acked {
-                clock::sleep(next_pause(&mut pause)).await;
+                clock::sleep(next_backoff(&mut pause)).await;
             }
         }
     }
 
     /// Uses one node for as long as possible.
-    async fn attempt(&mut self, deadline: Instant, last: &Error, acked: &mut bool) -> Result<(), Error> {
+    async fn attempt(&mut self, deadline: Instant, last_error: &Error, acked: &mut bool) -> Result<(), Error> {
         let Picked { address, client } = self.resolver.for_produce(deadline).await?;
-        let left = match self.open(client).await {
-            Ok(stream) => self.stream(&address, stream, last, acked).await,
+        let result = match self.open(client).await {
+            Ok(stream) => self.stream(&address, stream, last_error, acked).await,
             Err(error) => Err(error),
         };
-        self.resolver.noted(&address, left)
+        self.resolver.noted(&address, result)
     }
 
     fn needs_description(&self, pipeline: &Pipeline) -> bool {
@@ -121,47 +123,54 @@ impl Sending {
     /// Checks the history, asks for the partitions and for an id as far as they are needed, and opens a stream.
     async fn open(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
         let last_written = self.shared.pipeline().last_written();
-        if let Some(last) = last_written {
-            last.check(&client.clone().with_target(self.target.clone())).await?;
+        if let Some(written) = last_written {
+            written.check(&client.clone().with_target(self.target.clone())).await?;
         }
+
         if self.needs_description(&self.shared.pipeline()) {
             let described = client.clone().with_target(self.target.clone()).describe_for_produce(None).await?;
             let topic = present(described.topic)?;
             self.target.topic_id = Some(topic.id);
             let may_grow = !self.target.is_default() && self.shared.options.resume.is_none();
             self.describe_at = may_grow.then(|| clock::now() + self.resolver.refresh_every());
+
             let mut pipeline = self.shared.pipeline();
             pipeline.described(&topic.name, topic.partitions.len(), described.batch_bytes_max);
-            pipeline.ended().cloned().map_or(Ok(()), Err)?;
+            if let Some(why) = pipeline.ended() {
+                return Err(why.clone());
+            }
         }
+
         if self.shared.pipeline().needs_id() {
             let id = client.register_producer().await?;
             self.shared.pipeline().registered(id);
         }
+
         client.with_target(self.target.clone()).in_span(self.trace.clone()).produce_stream().await
     }
 
-    /// Sends batches and reads answers over one stream. Returns without an error only while no batch is in flight.
-    /// `last` is the error for records whose deadline ends in the meantime.
+    /// Sends batches and reads responses over one stream. Returns without an error only while no batch is in flight.
+    /// `last_error` is the error for records whose deadline ends in the meantime.
     async fn stream(
         &self,
         address: &str,
         (sender, mut results): (ProduceSender, ProduceResults),
-        last: &Error,
+        last_error: &Error,
         acked: &mut bool,
     ) -> Result<(), Error> {
         let shared = &self.shared;
-        let answering = async {
-            while let Some(answer) = results.next().await {
-                let is_written = answer.is_ok();
-                shared.pipeline().answered(answer, clock::now())?;
+        let receiving = async {
+            while let Some(response) = results.next().await {
+                let is_written = response.is_ok();
+                shared.pipeline().answered(response, clock::now())?;
                 *acked |= is_written;
                 // Another batch may be sent now, perhaps to another node.
                 shared.work.notify_one();
             }
             Err(results.take_ended_idle().unwrap_or(Error::StreamEnded))
         };
-        // Batches in flight have a deadline for their answer. Records that are not in flight need this one.
+
+        // Batches in flight have a deadline for their response. Records that are not in flight need this one.
         let expiring = async {
             if !shared.pipeline().expires() {
                 std::future::pending::<()>().await;
@@ -173,19 +182,20 @@ impl Sending {
                     // A record that comes later has a later deadline.
                     None => clock::sleep(shared.options.delivery_timeout).await,
                 }
-                shared.pipeline().expire(clock::now(), last);
+                shared.pipeline().expire(clock::now(), last_error);
                 // The expired record may have been the last one.
                 shared.work.notify_one();
             }
         };
+
         seedlog_runtime::select! {
-            left = self.send(address, sender) => left,
-            left = answering => left,
+            result = self.send(address, sender) => result,
+            result = receiving => result,
             never = expiring => never,
         }
     }
 
-    /// Sends batches until the producer is done, another node leads, or [`Sending::open`] has something to ask.
+    /// Sends batches until the producer is done, another node is the leader, or [`Sending::open`] has something to ask.
     async fn send(&self, address: &str, mut sender: ProduceSender) -> Result<(), Error> {
         let shared = &self.shared;
         // Each stream sends what is ready when it opens, however long the opening took.
@@ -195,10 +205,12 @@ impl Sending {
             let next = {
                 let mut pipeline = shared.pipeline();
                 let is_done = shared.closed.load(Ordering::Acquire) && pipeline.is_empty();
-                let asks = self.needs_description(&pipeline);
-                let leaves = !is_best || is_done || pipeline.needs_id();
-                let next = pipeline.next(leaves || (asks && has_waited));
-                if (leaves || asks) && pipeline.is_idle() {
+                let needs_description = self.needs_description(&pipeline);
+                let must_close = !is_best || is_done || pipeline.needs_id();
+                let old_only = must_close || (needs_description && has_waited);
+
+                let next = pipeline.next(old_only);
+                if (must_close || needs_description) && pipeline.is_idle() {
                     return Ok(());
                 }
                 next
@@ -208,15 +220,19 @@ impl Sending {
                 has_waited = true;
                 continue;
             };
+
             if let Some(span) = batch.trace {
                 sender.set_next_span(span);
             }
             sender.set_partition(batch.partition);
             let request = batch.conditions.request(&batch.records, shared.options.compression)?;
-            match sender.send_request(request).await.inspect_err(|_| shared.pipeline().not_taken()) {
-                // The result of an earlier request has the reason.
-                Err(Error::StreamEnded) => std::future::pending().await,
-                sent => sent?,
+            if let Err(error) = sender.send_request(request).await {
+                shared.pipeline().not_taken();
+                if error == Error::StreamEnded {
+                    // The result of an earlier request has the reason.
+                    std::future::pending::<()>().await;
+                }
+                return Err(error);
             }
         }
     }

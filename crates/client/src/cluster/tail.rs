@@ -111,7 +111,9 @@ impl ClusterTail {
     /// Makes the record at `offset` the next one.
     pub fn seek(&mut self, offset: u64) {
         self.start = Start::Offset(offset);
-        (self.since_ms, self.last, self.stream) = (None, None, None);
+        self.since_ms = None;
+        self.last = None;
+        self.stream = None;
     }
 
     /// The offset of the next record, if it is known.
@@ -183,7 +185,8 @@ impl ClusterTail {
         let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
         let client = self.cluster.bound(picked.client);
-        let (start, last) = (&mut self.start, &mut self.last);
+        let start = &mut self.start;
+        let last = &mut self.last;
         let opening = Box::pin(async move {
             if start.offset().is_none() {
                 *start = end_if_empty(&client, *start).await.map_or(*start, Start::Offset);

@@ -3,9 +3,9 @@
 //! A stream for each partition would exceed the node's limit of streams, and unread streams would fill the window of
 //! their connection. So each read is a call, and a task receives its answer.
 
-use super::Cluster;
 use super::history::History;
 use super::last_read::LastRead;
+use super::{Cluster, Prefer};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
 use crate::tail::Received;
@@ -99,19 +99,17 @@ impl Place {
 
 impl TopicTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
-        let (places, due, reads, received) = Default::default();
-        let (is_described, is_selective) = (false, false);
         TopicTail {
             cluster,
             start,
             since_ms: start.time_ms(),
-            places,
-            due,
-            reads,
+            places: BTreeMap::new(),
+            due: VecDeque::new(),
+            reads: VecDeque::new(),
             asking: None,
-            is_described,
-            is_selective,
-            received,
+            is_described: false,
+            is_selective: false,
+            received: Received::default(),
             current: 0,
         }
     }
@@ -232,12 +230,16 @@ impl TopicTail {
             && self.reads.len() < READS_MAX
             && let Some(partition) = self.due.pop_front()
         {
-            let (cluster, start) = (self.cluster.partition(partition), self.places[&partition].read_from);
+            let cluster = self.cluster.partition(partition);
+            let start = self.places[&partition].read_from;
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let (history, first) = (self.places[&partition].history.clone(), self.places[&partition].first);
+            let history = self.places[&partition].history.clone();
+            let first = self.places[&partition].first;
             let reading = Task::spawn(async move {
                 let history = &history;
-                let read = cluster.ask(|client| async move { history.fetch(&client, fetch).await }, wait, false).await;
+                let read = cluster
+                    .ask(|client| async move { history.fetch(&client, fetch).await }, wait, Prefer::Follower)
+                    .await;
                 if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
                     tracing::warn!(partition, "the log has deleted the offsets {first}..{end} before this read");
                 }
@@ -259,7 +261,8 @@ impl TopicTail {
             );
         }
         for (index, (partition, task)) in self.reads.iter_mut().enumerate() {
-            let (partition, Poll::Ready(read)) = (*partition, Pin::new(task).poll(context)) else { continue };
+            let partition = *partition;
+            let Poll::Ready(read) = Pin::new(task).poll(context) else { continue };
             self.reads.remove(index);
             let taken = self.take(partition, read);
             self.plan(partition);
@@ -271,7 +274,8 @@ impl TopicTail {
     fn poll_description(&mut self, context: &mut Context<'_>) -> Poll<Result<Topic, Error>> {
         let pause = if self.reads_wait() { ASK_FOR_PARTITIONS } else { ASK_FOR_RECORDS };
         let asking = self.asking.get_or_insert_with(|| {
-            let (cluster, pauses) = (self.cluster.clone(), self.is_described);
+            let cluster = self.cluster.clone();
+            let pauses = self.is_described;
             Task::spawn(async move {
                 if pauses {
                     clock::sleep(pause).await;
@@ -305,7 +309,8 @@ impl TopicTail {
                 // The node is behind, or the partition has lost records.
                 place.read_to = None;
             }
-            (place.end, place.last_time_ms) = (end, partition.last_time_ms);
+            place.end = end;
+            place.last_time_ms = partition.last_time_ms;
         }
         self.plan_all();
         // All records of a partition that is added later are new.
@@ -318,8 +323,10 @@ impl TopicTail {
         place.is_planned = false;
         match read {
             Ok((batches, end)) => {
-                (place.read_from, place.read_to) = (Start::Offset(end), Some(end));
-                (self.received, self.current) = (Received::new(batches), partition);
+                place.read_from = Start::Offset(end);
+                place.read_to = Some(end);
+                self.received = Received::new(batches);
+                self.current = partition;
             }
             // The read began at the end of the partition.
             Err(Error::Server(ApiError::OffsetOutOfRange { asked, first, next }))
@@ -327,7 +334,8 @@ impl TopicTail {
             {
                 // Only a read from an offset notices the next trim, and finds the record before the end.
                 place.read_to = place.read_from.offset();
-                (place.next, place.read_from) = (Start::Offset(asked), Start::Offset(asked));
+                place.next = Start::Offset(asked);
+                place.read_from = Start::Offset(asked);
             }
             Err(error) => return Err(error),
         }

@@ -1,4 +1,4 @@
-//! Repeats a call: how often, how long, and with which pauses.
+//! The retry policy of a call: its deadline and its exponential backoff.
 
 use super::resolver::Resolver;
 use crate::error::{Error, Outcome};
@@ -6,18 +6,18 @@ use rand::RngExt as _;
 use seedlog_runtime::clock::{self, Instant};
 use std::time::Duration;
 
-/// The first pause between two tries. Each further pause is twice as long, up to `PAUSE_MOST`.
-pub(crate) const PAUSE_LEAST: Duration = Duration::from_millis(10);
-const PAUSE_MOST: Duration = Duration::from_millis(500);
+/// The first pause between two attempts. Each further pause is twice as long, up to `BACKOFF_MAX`.
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(10);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// The tries of one call.
+/// The attempts of one call.
 #[derive(Debug)]
 pub(crate) struct Tries {
     pub deadline: Instant,
     call_timeout: Duration,
     pause: Duration,
     count: usize,
-    /// A try with an unknown outcome may have written the records.
+    /// An attempt with an unknown outcome may have written the records.
     pub maybe_written: bool,
 }
 
@@ -26,16 +26,16 @@ impl Tries {
         Tries {
             deadline: clock::now() + call_timeout,
             call_timeout,
-            pause: PAUSE_LEAST,
+            pause: BACKOFF_MIN,
             count: 0,
             maybe_written: false,
         }
     }
 
-    /// Pauses before the next try. Returns false if there is no time for one.
+    /// Pauses before the next attempt. Returns false if there is no time for one.
     pub async fn again(&mut self, resolver: &Resolver) -> bool {
         self.count += 1;
-        let pause = next_pause(&mut self.pause);
+        let pause = next_backoff(&mut self.pause);
         let in_time = if self.call_timeout.is_zero() {
             self.count < resolver.count()
         } else {
@@ -44,11 +44,12 @@ impl Tries {
         if !in_time {
             return false;
         }
+
         clock::sleep(pause).await;
         true
     }
 
-    /// Makes one try, within the deadline of the call. Box a large `call`: this future holds it several times.
+    /// Makes one attempt, within the deadline of the call. Box a large `call`: this future holds it several times.
     pub async fn with_timeout<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         if self.call_timeout.is_zero() {
             return call.await;
@@ -57,7 +58,7 @@ impl Tries {
         clock::timeout(left, call).await.unwrap_or(Err(Error::Deadline { after: self.call_timeout }))
     }
 
-    /// The error of the whole call. A refusal of the last try says nothing about the earlier tries.
+    /// The error of the whole call. A refusal of the last attempt says nothing about the earlier attempts.
     pub fn gave_up(&self, error: Error) -> Error {
         if self.maybe_written && error.outcome() == Outcome::NotWritten {
             return Error::Unsettled { last: Box::new(error) };
@@ -66,9 +67,9 @@ impl Tries {
     }
 }
 
-/// Returns the next pause: a random part between half of it and all of it, so that many clients do not return at once.
-pub(crate) fn next_pause(pause: &mut Duration) -> Duration {
+/// Returns between half of `pause` and all of it, and doubles `pause`. The jitter keeps clients from retrying in step.
+pub(crate) fn next_backoff(pause: &mut Duration) -> Duration {
     let due = *pause;
-    *pause = (due * 2).min(PAUSE_MOST);
+    *pause = (due * 2).min(BACKOFF_MAX);
     seedlog_runtime::rng("client pause").random_range(due / 2..=due)
 }

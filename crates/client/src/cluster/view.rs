@@ -1,30 +1,30 @@
-//! Combines the answers of the nodes about their cluster. This module does no I/O and reads no clock.
+//! Combines the responses of the nodes about their cluster. This module does no I/O and reads no clock.
 
 use seedlog_api::v1::{Role, Server};
 
 /// The cluster as the client knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct View {
-    /// The id of the cluster. Empty if the node does not send it.
+    /// The cluster id. Empty if the node does not send it.
     pub cluster_id: String,
     /// The term of the leader below.
     pub term: u64,
     pub leader: Option<String>,
     /// The other members, voters and learners, in the order of their ids.
     pub others: Vec<String>,
-    /// How far the answering node had applied the log. Of two answers with the same leader, the higher index is
+    /// How far the responding node had applied the log. Of two responses with the same leader, the higher index is
     /// newer.
     applied_index: u64,
-    /// Addresses can change without a new log entry. Then the leader's answer is newer than a follower's, and a later
-    /// answer of a node is newer than its earlier one.
+    /// Addresses can change without a new log entry. Then the leader's response is newer than a follower's, and a later
+    /// response of a node is newer than its earlier one.
     answered_by_leader: bool,
     answered_by: String,
 }
 
 impl View {
-    /// Reads the answer of one node. Returns `None` if the node knows no leader, or not its own term.
+    /// Reads the response of one node. Returns `None` if the node knows no leader, or not its own term.
     ///
-    /// Only the answering node has a term in the list: the term of the leader that it names.
+    /// Only the responding node has a term in the list: the term of the leader that it names.
     pub fn of_servers(servers: &[Server]) -> Option<View> {
         let own = servers.iter().find(|server| server.term > 0)?;
         let is_usable = |server: &&Server| !server.rpc_addr.is_empty() && server.role() != Role::Unspecified;
@@ -32,6 +32,7 @@ impl View {
         members.sort_by(|a, b| a.id.cmp(&b.id));
         let leader = members.iter().find(|server| server.is_leader)?.rpc_addr.clone();
         let others = members.iter().map(|server| server.rpc_addr.clone()).filter(|addr| *addr != leader).collect();
+
         Some(View {
             cluster_id: own.cluster_id.clone(),
             term: own.term,
@@ -47,16 +48,18 @@ impl View {
         (self.term, self.applied_index, self.answered_by_leader)
     }
 
-    /// Takes an answer over if it is newer. Returns whether the leader or the members have changed. A leader that was
+    /// Adopts a reported view if it is newer. Returns whether the leader or the members have changed. A leader that was
     /// cut off still claims to lead, so the higher term wins.
     pub fn learn(&mut self, reported: View) -> bool {
         let is_newer = reported.rank() > self.rank()
             || (reported.rank() == self.rank() && reported.answered_by == self.answered_by);
-        let changes = is_newer && (&reported.leader, &reported.others) != (&self.leader, &self.others);
-        if is_newer {
-            *self = reported;
+        if !is_newer {
+            return false;
         }
-        changes
+
+        let has_changed = reported.leader != self.leader || reported.others != self.others;
+        *self = reported;
+        has_changed
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &String> {
@@ -68,7 +71,7 @@ impl View {
 mod tests {
     use super::*;
 
-    /// The answer of the node `by`, one of a, b and c.
+    /// The response of the node `by`, one of a, b and c.
     fn reported(by: &str, term: u64, leader: &str, applied_index: u64) -> Option<View> {
         let server = |id: &str| {
             let role = if id == leader { Role::Leader } else { Role::Voter };

@@ -9,96 +9,157 @@ use std::collections::BTreeMap;
 
 /// The number of partitions of each topic that exists.
 pub type Counts = BTreeMap<String, usize>;
+/// A topic and a partition number.
+type TopicPartition<'a> = (&'a str, i32);
 /// For each partition, the index of its member.
-type Owners<'a> = BTreeMap<(&'a str, i32), usize>;
+type Owners<'a> = BTreeMap<TopicPartition<'a>, usize>;
+/// For each topic, the indexes of the members that subscribe to it.
+type Subscribers<'a> = BTreeMap<&'a str, Vec<usize>>;
 
 /// Returns one assignment for each of `members`.
 pub fn assign(strategy: Strategy, members: &[Subscription], counts: &Counts) -> Vec<Assignment> {
-    let readers = |topic: &String| (0..members.len()).filter(|it| members[*it].topics.contains(topic)).collect();
-    let readers: BTreeMap<&str, Vec<usize>> = counts.keys().map(|topic| (&**topic, readers(topic))).collect();
-    let read = counts.iter().filter(|(topic, _)| !readers[topic.as_str()].is_empty());
-    let partitions = read.flat_map(|(topic, count)| (0..*count as i32).map(move |number| (&**topic, number)));
-    let owners: Owners<'_> = match strategy {
-        Strategy::Range => partitions.map(|it| (it, in_range(it.1 as usize, counts[it.0], &readers[it.0]))).collect(),
-        Strategy::RoundRobin => {
-            let mut next = 0;
-            let in_turn = |partition: (_, _)| {
-                let readers: &[usize] = &readers[partition.0];
-                let owner = *readers.iter().find(|reader| **reader >= next).unwrap_or(&readers[0]);
-                next = owner + 1;
-                (partition, owner)
-            };
-            partitions.map(in_turn).collect()
+    let mut subscribers = Subscribers::new();
+    let mut partitions = Vec::new();
+    for (topic, count) in counts {
+        let subscribed: Vec<usize> =
+            (0..members.len()).filter(|index| members[*index].topics.contains(topic)).collect();
+        if !subscribed.is_empty() {
+            subscribers.insert(topic, subscribed);
+            partitions.extend((0..*count as i32).map(|number| (topic.as_str(), number)));
         }
-        Strategy::CooperativeSticky => sticky(partitions.collect(), &readers, members),
+    }
+
+    let owners = match strategy {
+        Strategy::Range => range(&partitions, &subscribers, counts),
+        Strategy::RoundRobin => round_robin(&partitions, &subscribers),
+        Strategy::CooperativeSticky => sticky(&partitions, &subscribers, members),
     };
+
     let mut assignments = vec![Assignment::default(); members.len()];
     for ((topic, number), owner) in owners {
-        match &mut assignments[owner].topics {
-            topics if topics.last().is_some_and(|last| last.name == topic) => {
-                topics.last_mut().into_iter().for_each(|last| last.partitions.push(number));
-            }
-            topics => topics.push(ByTopic { name: topic.to_owned(), partitions: vec![number] }),
+        let topics = &mut assignments[owner].topics;
+        match topics.last_mut() {
+            Some(last) if last.name == topic => last.partitions.push(number),
+            _ => topics.push(ByTopic { name: topic.to_owned(), partitions: vec![number] }),
         }
     }
     assignments
 }
 
-/// The first readers get one partition more than the others.
-fn in_range(partition: usize, count: usize, readers: &[usize]) -> usize {
-    let (each, longer) = (count / readers.len(), count % readers.len());
-    let in_longer = longer * (each + 1);
-    readers[if partition < in_longer { partition / (each + 1) } else { longer + (partition - in_longer) / each }]
+fn range<'a>(partitions: &[TopicPartition<'a>], subscribers: &Subscribers<'_>, counts: &Counts) -> Owners<'a> {
+    let mut owners = Owners::new();
+    for &(topic, number) in partitions {
+        let owner = range_owner(number as usize, counts[topic], &subscribers[topic]);
+        owners.insert((topic, number), owner);
+    }
+    owners
 }
 
-/// A partition that moves gets no owner. Its old owner gives it up and joins again, and the next generation assigns it.
+/// The first subscribers get long ranges, which have one partition more than the others.
+fn range_owner(partition: usize, count: usize, subscribers: &[usize]) -> usize {
+    let short_length = count / subscribers.len();
+    let long_length = short_length + 1;
+    let long_ranges = count % subscribers.len();
+    let long_ranges_end = long_ranges * long_length;
+
+    if partition < long_ranges_end {
+        subscribers[partition / long_length]
+    } else {
+        subscribers[long_ranges + (partition - long_ranges_end) / short_length]
+    }
+}
+
+fn round_robin<'a>(partitions: &[TopicPartition<'a>], subscribers: &Subscribers<'_>) -> Owners<'a> {
+    let mut owners = Owners::new();
+    let mut next = 0;
+    for &(topic, number) in partitions {
+        let candidates = &subscribers[topic];
+        let owner = candidates.iter().copied().find(|member| *member >= next).unwrap_or(candidates[0]);
+        owners.insert((topic, number), owner);
+        next = owner + 1;
+    }
+    owners
+}
+
+/// A partition that moves gets no owner. Its old owner revokes it and rejoins, and the next generation assigns it.
 fn sticky<'a>(
-    partitions: Vec<(&'a str, i32)>,
-    readers: &BTreeMap<&str, Vec<usize>>,
+    partitions: &[TopicPartition<'a>],
+    subscribers: &Subscribers<'_>,
     members: &'a [Subscription],
 ) -> Owners<'a> {
-    let mut by_generation: Vec<usize> = (0..members.len()).collect();
-    by_generation.sort_by_key(|member| members[*member].generation);
-    let mut claims = Owners::new();
-    for member in by_generation {
-        for topic in &members[member].owned {
-            claims.extend(topic.partitions.iter().map(|number| ((&*topic.name, *number), member)));
+    let previous = previous_owners(members);
+    let mut owners = Owners::new();
+    let mut loads = vec![0; members.len()];
+    let mut unowned = Vec::new();
+    for &(topic, number) in partitions {
+        match previous.get(&(topic, number)) {
+            Some(&owner) if subscribers[topic].contains(&owner) => {
+                owners.insert((topic, number), owner);
+                loads[owner] += 1;
+            }
+            _ => unowned.push((topic, number)),
         }
     }
-    let kept = |it: &(&'a str, i32)| Some((*it, *claims.get(it).filter(|owner| readers[it.0].contains(owner))?));
-    let mut owners: Owners<'_> = partitions.iter().filter_map(kept).collect();
-    let mut loads = vec![0; members.len()];
-    owners.values().for_each(|owner| loads[*owner] += 1);
-    let least = |topic: &str, loads: &[usize]| readers[topic].iter().copied().min_by_key(|it| loads[*it]).unwrap_or(0);
-    for partition in partitions {
-        owners.entry(partition).or_insert_with(|| {
-            let owner = least(partition.0, &loads);
-            loads[owner] += 1;
-            owner
-        });
+
+    for (topic, number) in unowned {
+        let owner = least_loaded(&subscribers[topic], &loads);
+        owners.insert((topic, number), owner);
+        loads[owner] += 1;
     }
+
     // Each move lowers the sum of the squares of the loads, so the loop ends.
-    let mut has_moved = true;
-    while std::mem::take(&mut has_moved) {
-        let most = loads.iter().copied().max().unwrap_or(0);
-        for load in (2..=most).rev() {
-            let mut left = loads.iter().filter(|it| **it == load).count();
-            for (partition, owner) in &mut owners {
-                if left == 0 {
-                    break;
-                }
-                if loads[*owner] == load
-                    && let other = least(partition.0, &loads)
-                    && loads[other] + 2 <= load
-                {
-                    (loads[*owner], loads[other]) = (load - 1, loads[other] + 1);
-                    (*owner, has_moved, left) = (other, true, left - 1);
-                }
+    while balance(&mut owners, &mut loads, subscribers) {}
+
+    owners.retain(|partition, owner| previous.get(partition).is_none_or(|previous| previous == owner));
+    owners
+}
+
+/// If two members claim a partition, the one with the later generation wins.
+fn previous_owners(members: &[Subscription]) -> Owners<'_> {
+    let mut by_generation: Vec<usize> = (0..members.len()).collect();
+    by_generation.sort_by_key(|member| members[*member].generation);
+
+    let mut owners = Owners::new();
+    for member in by_generation {
+        for topic in &members[member].owned {
+            for &number in &topic.partitions {
+                owners.insert((&topic.name, number), member);
             }
         }
     }
-    owners.retain(|partition, owner| claims.get(partition).is_none_or(|claimant| claimant == owner));
     owners
+}
+
+/// Moves partitions to members that have at least two fewer, from the most loaded members first. Returns whether any
+/// partition has moved.
+fn balance(owners: &mut Owners<'_>, loads: &mut [usize], subscribers: &Subscribers<'_>) -> bool {
+    let mut has_moved = false;
+    let highest_load = loads.iter().copied().max().unwrap_or(0);
+    for load in (2..=highest_load).rev() {
+        let mut members_at_load = loads.iter().filter(|it| **it == load).count();
+        for (&(topic, _), owner) in owners.iter_mut() {
+            if members_at_load == 0 {
+                break;
+            }
+            if loads[*owner] != load {
+                continue;
+            }
+
+            let receiver = least_loaded(&subscribers[topic], loads);
+            if loads[receiver] + 2 <= load {
+                loads[*owner] -= 1;
+                loads[receiver] += 1;
+                *owner = receiver;
+                members_at_load -= 1;
+                has_moved = true;
+            }
+        }
+    }
+    has_moved
+}
+
+fn least_loaded(candidates: &[usize], loads: &[usize]) -> usize {
+    candidates.iter().copied().min_by_key(|member| loads[*member]).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The task of a consumer: it joins the group, sends heartbeats, and commits.
 //!
-//! The task gives up a partition in three steps: the consumer stops to deliver it at its next poll, the task commits
-//! the processed records, and joins. So the next owner starts exactly where this member has stopped.
+//! The task gives up a partition in three steps: the consumer stops delivering it at its next poll, the task commits
+//! the processed records, and it rejoins. So the next owner starts exactly where this member stopped.
 
 use super::options::Strategy;
 use super::progress::{Position, Shared, is_stale};
@@ -19,40 +19,57 @@ use tokio::sync::{mpsc, oneshot};
 
 /// A member learns of a rebalance by a heartbeat, so heartbeats are more frequent than the session needs.
 const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// How often the group's leader asks for the partitions of the topics.
+/// How often the group leader asks for the partitions of the topics.
 const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
-/// How long a group's leader may take to learn of a topic, and to begin the next rebalance.
+/// How long a group leader may take to learn of a topic, and to begin the next rebalance.
 const UNASSIGNED_MAX: Duration = Duration::from_secs(10);
-/// The pause after all tries of a call have failed.
+/// The pause after all attempts of a call have failed.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// A message from the task to the consumer.
 pub enum Change {
-    /// A generation has begun. For each new partition: its number, from where to read, and the offsets that it has.
-    Assigned(Vec<(u32, u64, Range<u64>)>),
-    /// The consumer answers when it has noted its processed records.
+    /// A generation has begun, and has added these partitions.
+    Assigned(Vec<AddedPartition>),
+    /// The consumer replies when it has recorded its processed offsets.
     Revoke(Vec<u32>, oneshot::Sender<()>),
+}
+
+pub struct AddedPartition {
+    pub partition: u32,
+    /// The first offset to read.
+    pub start: u64,
+    /// The offsets that the partition has.
+    pub offsets: Range<u64>,
 }
 
 struct Member {
     session: Session,
     changes: mpsc::UnboundedSender<Change>,
-    troubles: mpsc::Sender<Error>,
+    transient_errors: mpsc::Sender<Error>,
 }
 
-/// Returns only after an error that does not pass.
-pub async fn run(session: Session, changes: mpsc::UnboundedSender<Change>, troubles: mpsc::Sender<Error>) -> Error {
-    let (shared, every) = (session.shared.clone(), session.options.commit_every);
-    let mut member = Member { session, changes, troubles: troubles.clone() };
+/// Returns only after a permanent error.
+pub async fn run(
+    session: Session,
+    changes: mpsc::UnboundedSender<Change>,
+    transient_errors: mpsc::Sender<Error>,
+) -> Error {
+    let shared = session.shared.clone();
+    let every = session.options.commit_every;
+    let mut member = Member { session, changes, transient_errors: transient_errors.clone() };
+
     let commits = async {
         loop {
             clock::sleep(every).await;
-            let (_, result) = shared.commit_once().await;
-            if !is_stale(&result) {
-                result.or_else(|error| passed(error, &troubles))?;
+            let result = shared.commit_once().await.result;
+            if !is_stale(&result)
+                && let Err(error) = result
+            {
+                report_if_transient(error, &transient_errors)?;
             }
         }
     };
+
     let Err(error): Result<Infallible, Error> = select! {
         ended = member.run() => ended,
         ended = commits => ended,
@@ -60,12 +77,12 @@ pub async fn run(session: Session, changes: mpsc::UnboundedSender<Change>, troub
     error
 }
 
-/// Tells the consumer of an error that may pass, unless it has not taken the last one.
-fn passed(error: Error, troubles: &mpsc::Sender<Error>) -> Result<(), Error> {
+/// Reports a transient error to the consumer, unless the previous one is still unread. Returns any other error.
+fn report_if_transient(error: Error, transient_errors: &mpsc::Sender<Error>) -> Result<(), Error> {
     if !error.is_passing() {
         return Err(error);
     }
-    let _ = troubles.try_send(error);
+    let _ = transient_errors.try_send(error);
     Ok(())
 }
 
@@ -76,36 +93,44 @@ impl Member {
         loop {
             let Err(mut setback) = self.generation().await;
             let owned: Vec<u32> = shared.progress.borrow().partitions.keys().copied().collect();
-            if matches!(setback, Setback::Rebalance) && !is_cooperative && !shared.progress.borrow().is_joining {
-                setback = self.give_up(owned.clone()).await.err().unwrap_or(Setback::Rebalance);
+            // In an eager rebalance, a member gives up all its partitions before it rejoins.
+            let must_revoke =
+                matches!(setback, Setback::Rebalance) && !is_cooperative && !shared.progress.borrow().is_joining;
+            if must_revoke && let Err(failed) = self.give_up(owned.clone()).await {
+                setback = failed;
             }
+
             match setback {
                 Setback::Rebalance => {}
-                Setback::Removed => {
-                    shared.session_end.send(None);
-                    shared.progress.send_modify(|progress| progress.is_joining = false);
-                    if !owned.is_empty() {
-                        let group = &shared.group;
-                        tracing::warn!(
-                            group,
-                            "the group went on without this member, from its last commit; it joins again"
-                        );
-                        // A consumer that no longer polls must not get partitions again.
-                        revoke(&self.changes, owned).await;
-                    }
-                    shared.progress.send_modify(|progress| {
-                        let owned = std::mem::take(&mut progress.partitions);
-                        progress.reached.extend(owned.into_iter().map(|(number, at)| (number, at.processed)));
-                        progress.member_id.clear();
-                    });
-                }
+                Setback::Removed => self.reset_after_removal(owned).await,
                 Setback::Failed(error) => self.pause_after(error).await?,
             }
         }
     }
 
+    /// Drops the partitions without a commit, and prepares to join as a new member.
+    async fn reset_after_removal(&mut self, owned: Vec<u32>) {
+        let shared = &self.session.shared;
+        shared.session_end.send(None);
+        shared.progress.send_modify(|progress| progress.is_joining = false);
+
+        if !owned.is_empty() {
+            let group = &shared.group;
+            tracing::warn!(group, "the group went on without this member, from its last commit; it joins again");
+            // A consumer that no longer polls must not get partitions again.
+            revoke(&self.changes, owned).await;
+        }
+
+        shared.progress.send_modify(|progress| {
+            for (partition, position) in std::mem::take(&mut progress.partitions) {
+                progress.reached.insert(partition, position.processed);
+            }
+            progress.member_id.clear();
+        });
+    }
+
     async fn pause_after(&mut self, error: Error) -> Result<(), Error> {
-        passed(error, &self.troubles)?;
+        report_if_transient(error, &self.transient_errors)?;
         clock::sleep(PAUSE).await;
         Ok(())
     }
@@ -115,41 +140,50 @@ impl Member {
         let shared = self.session.shared.clone();
         shared.progress.send_modify(|progress| progress.is_joining = true);
         let (generation, assigned) = self.session.join().await?;
-        shared.progress.send_modify(|progress| (progress.generation, progress.is_joining) = (generation, false));
+        shared.progress.send_modify(|progress| {
+            progress.generation = generation;
+            progress.is_joining = false;
+        });
+
         let owned: BTreeSet<u32> = shared.progress.borrow().partitions.keys().copied().collect();
-        let (added, moved): (Vec<u32>, Vec<u32>) =
-            (assigned.difference(&owned).copied().collect(), owned.difference(&assigned).copied().collect());
+        let added: Vec<u32> = assigned.difference(&owned).copied().collect();
+        let moved: Vec<u32> = owned.difference(&assigned).copied().collect();
         let start = self.session.options.start;
-        let starts = self.with_heartbeats(|| take(&shared, &added, start)).await?;
+        let starts = self.with_heartbeats(|| take_partitions(&shared, &added, start)).await?;
         if assigned.is_empty() && moved.is_empty() {
             self.wait_for_another_reader().await?;
         }
         let _ = self.changes.send(Change::Assigned(starts));
+
         if !moved.is_empty() {
             self.give_up(moved).await?;
             return Err(Setback::Rebalance);
         }
+
         let mut checked = clock::now();
         loop {
             let mut result = self.heartbeat_after_pause().await;
             if result.is_ok() && clock::now() >= checked + CHECK_PARTITIONS_EVERY {
-                (result, checked) = (self.session.check_partitions().await, clock::now());
+                result = self.session.check_partitions().await;
+                checked = clock::now();
             }
             match result {
-                Err(Setback::Failed(error)) => passed(error, &self.troubles)?,
+                Err(Setback::Failed(error)) => report_if_transient(error, &self.transient_errors)?,
                 result => result?,
             }
         }
     }
 
-    /// A member without partitions has nothing to do only if other members read its topic. The group's leader assigns
+    /// A member without partitions has nothing to do only if other members read its topic. The group leader assigns
     /// no topic that it cannot see.
     async fn wait_for_another_reader(&mut self) -> Result<(), Setback> {
-        let (shared, options) = (self.session.shared.clone(), &self.session.options);
+        let shared = self.session.shared.clone();
+        let options = &self.session.options;
         // In a cooperative rebalance, a partition has no member until its last one has joined again.
         let is_cooperative = options.strategies.contains(&Strategy::CooperativeSticky);
         let longest = if is_cooperative { UNASSIGNED_MAX.max(options.rebalance_timeout) } else { UNASSIGNED_MAX };
-        // The time in which the cluster does not answer does not count.
+
+        // The time in which the cluster does not respond does not count.
         let mut waited = Duration::ZERO;
         loop {
             let group = self.with_heartbeats(|| shared.cluster.describe_group(&shared.group)).await?;
@@ -157,6 +191,7 @@ impl Member {
             if own.flat_map(|topic| &topic.partitions).any(|partition| !partition.member_id.is_empty()) {
                 return Ok(());
             }
+
             self.heartbeat_after_pause().await?;
             waited += self.heartbeat_pause();
             if waited > longest {
@@ -179,23 +214,30 @@ impl Member {
     }
 
     async fn give_up(&mut self, partitions: Vec<u32>) -> Result<(), Setback> {
-        let (shared, changes) = (self.session.shared.clone(), self.changes.clone());
+        let shared = self.session.shared.clone();
+        let changes = self.changes.clone();
         let revoked = || async {
             revoke(&changes, partitions.clone()).await;
-            shared.commit_once().await.1
+            shared.commit_once().await.result
         };
         self.with_heartbeats(revoked).await?;
         shared.progress.send_modify(|progress| progress.partitions.retain(|number, _| !partitions.contains(number)));
         Ok(())
     }
 
-    /// Repeats `work` until it succeeds, and keeps the session meanwhile.
+    /// Retries `work` until it succeeds, and keeps the session meanwhile.
     async fn with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, Setback>
     where
         F: Future<Output = Result<T, Error>>,
     {
         loop {
-            let heartbeats = async { while !matches!(self.heartbeat_after_pause().await, Err(Setback::Removed)) {} };
+            let heartbeats = async {
+                loop {
+                    if let Err(Setback::Removed) = self.heartbeat_after_pause().await {
+                        break;
+                    }
+                }
+            };
             let result = select! {
                 result = work() => result,
                 () = heartbeats => return Err(Setback::Removed),
@@ -219,66 +261,90 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
     let _ = revoked.await;
 }
 
-/// Finds where the new partitions start. A start that is no committed offset is committed before the first delivery, so
-/// that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
+/// Finds where the new partitions start. A start that is not a committed offset is committed before the first delivery,
+/// so that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
 /// partitions at once. So a partition that has no offset later was added since, and all its records are new.
-async fn take(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<(u32, u64, Range<u64>)>, Error> {
+async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<AddedPartition>, Error> {
     // A member without partitions reads nothing, so only this call notices that the topic is gone.
     if added.is_empty() && !shared.progress.borrow().partitions.is_empty() {
         return Ok(Vec::new());
     }
-    let (mut starts, mut positions, mut others) = (Vec::new(), Vec::new(), Vec::new());
+
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
     let seen = shared.progress.borrow().seen.clone();
     shared.cluster.check_seen(&seen).await?;
-    // The member may go on from these offsets later, also in partitions of which it has read nothing.
+    // The member may continue from these offsets later, also in partitions of which it has read nothing.
     if start != Start::Earliest
         && let Some((partition, last)) = shared.cluster.newest_record().await?
     {
         shared.note_seen(partition, last);
     }
+
     let is_new = partitions.iter().all(|found| found.offset.is_none());
     let start = if is_new { start } else { Start::Earliest };
     let mut reached = shared.progress.borrow().reached.clone();
     let has_lost_offsets = start != Start::Earliest && !reached.is_empty();
+
+    let mut starts = Vec::new();
+    let mut positions = Vec::new();
+    let mut others = Vec::new();
     for GroupPartition { partition, offset: committed, first_offset, next_offset, .. } in partitions {
-        let processed = match committed.map_or(start, Start::Offset) {
-            _ if has_lost_offsets => reached.get(&partition).copied().unwrap_or(first_offset),
-            Start::Offset(offset) if committed.is_some() => offset,
-            Start::Offset(offset) => offset.clamp(first_offset, next_offset.max(first_offset)),
-            Start::Earliest => first_offset,
-            Start::Latest => next_offset,
-            Start::Time(_) if first_offset == next_offset => next_offset,
-            start @ Start::Time(_) => {
-                let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-                match shared.cluster.partition(partition).fetch(fetch).await {
-                    Err(error) if error.out_of_range().is_some() => next_offset,
-                    found => found?.first().map_or(next_offset, |record| record.offset),
-                }
-            }
+        let processed = if has_lost_offsets {
+            reached.get(&partition).copied().unwrap_or(first_offset)
+        } else if let Some(committed) = committed {
+            committed
+        } else {
+            resolve_start(shared, partition, start, first_offset..next_offset).await?
         };
-        let known = reached.insert(partition, processed).or((!is_new).then_some(0));
+
+        let reached_before = reached.insert(partition, processed);
+        // An existing group should read a partition that is new to it from offset 0.
+        let known = if is_new { reached_before } else { reached_before.or(Some(0)) };
         if added.binary_search(&partition).is_ok() {
-            if let Some(known) = known.filter(|known| committed.is_none() && *known < processed) {
+            if let Some(known) = known
+                && known < processed
+                && committed.is_none()
+            {
                 tracing::warn!(
                     partition,
                     "the log has deleted the offsets {known}..{processed} before the group read them"
                 );
             }
-            starts.push((partition, processed, first_offset..next_offset));
+            starts.push(AddedPartition { partition, start: processed, offsets: first_offset..next_offset });
             positions.push((partition, Position { processed, committed }));
         } else if start != Start::Earliest {
             others.push((partition, processed));
         }
     }
+
     shared.progress.send_modify(|progress| {
         progress.partitions.extend(positions);
         progress.reached = reached;
         progress.seen.note_checked(&seen);
     });
+
     // A member without partitions only remembers the start, in case the group loses its offsets.
     if added.is_empty() {
         return Ok(starts);
     }
-    shared.commit_with(others).await.1.map(|()| starts)
+    shared.commit_with(others).await.result?;
+    Ok(starts)
+}
+
+/// The offset that `start` stands for in a partition with these `offsets`.
+async fn resolve_start(shared: &Shared, partition: u32, start: Start, offsets: Range<u64>) -> Result<u64, Error> {
+    match start {
+        Start::Offset(offset) => Ok(offset.min(offsets.end).max(offsets.start)),
+        Start::Earliest => Ok(offsets.start),
+        Start::Latest => Ok(offsets.end),
+        Start::Time(_) if offsets.start == offsets.end => Ok(offsets.end),
+        Start::Time(_) => {
+            let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+            match shared.cluster.partition(partition).fetch(fetch).await {
+                Ok(records) => Ok(records.first().map_or(offsets.end, |record| record.offset)),
+                Err(error) if error.out_of_range().is_some() => Ok(offsets.end),
+                Err(error) => Err(error),
+            }
+        }
+    }
 }

@@ -1,5 +1,5 @@
-//! [`Consumer`]: a member of a consumer group. It joins in Kafka's protocol, so it can share a group with Kafka's
-//! clients. It reads and commits by gRPC.
+//! [`Consumer`]: a member of a consumer group. It joins with the Kafka protocol, so it can share a group with Kafka
+//! clients. It reads and commits over gRPC.
 
 mod assign;
 mod member;
@@ -13,7 +13,7 @@ pub(crate) use seen::Seen;
 
 use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
 use crate::error::Error;
-use member::Change;
+use member::{AddedPartition, Change};
 use progress::Shared;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{GroupTopic, Record};
@@ -21,18 +21,17 @@ use seedlog_runtime::{Task, clock, select, watch};
 use session::Session;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Reads its share of the partitions of a topic, from where the group has stopped.
+/// Reads its share of a topic's partitions, starting at the group's committed offsets.
 ///
-/// The group gets each record at least once. A record comes twice only if a member ends without [`Consumer::close`], or
-/// exceeds a timeout of its [`ConsumerOptions`]. A rebalance and a change of the cluster's leader repeat no record.
+/// Delivery is at least once. A record is delivered twice only if a member exits without [`Consumer::close`], or
+/// exceeds a timeout of its [`ConsumerOptions`]. Rebalances and leader changes cause no duplicates.
 ///
 /// If the cluster's data goes back to an earlier copy, the consumer fails with [`Error::OtherHistory`]. A new consumer
-/// goes on from the offsets that the group has in that copy.
+/// continues from the offsets that the group has in that copy.
 ///
 /// ```
 /// # #[tokio::main]
@@ -52,7 +51,7 @@ use tokio::sync::mpsc;
 ///         records.extend(consumer.poll(100).await?);
 ///     }
 ///     consumer.close().await?;
-///     // The second consumer goes on after the first record.
+///     // The second consumer continues after the first record.
 ///     assert_eq!(records.iter().map(|record| &record.value).collect::<Vec<_>>(), [value]);
 /// }
 /// # node.shutdown().await;
@@ -65,8 +64,8 @@ pub struct Consumer {
     /// The error, after the task has ended.
     task: Result<Task<Error>, Error>,
     changes: mpsc::UnboundedReceiver<Change>,
-    /// The last error of the task that may pass.
-    troubles: mpsc::Receiver<Error>,
+    /// The task's last transient error.
+    transient_errors: mpsc::Receiver<Error>,
     tail: TopicTail,
     /// The partitions of this member, and where each ended when the member got it.
     ends: BTreeMap<u32, u64>,
@@ -80,7 +79,8 @@ pub struct Consumer {
 
 impl Consumer {
     pub(crate) fn start(cluster: Cluster, group: &str, topic: &GroupTopic, options: ConsumerOptions) -> Consumer {
-        let (cluster, session_timeout) = (cluster.topic(&topic.name).topic_id(topic.id), options.session_timeout);
+        let cluster = cluster.topic(&topic.name).topic_id(topic.id);
+        let session_timeout = options.session_timeout;
         let shared = Arc::new(Shared {
             cluster: cluster.clone(),
             group: group.to_owned(),
@@ -88,12 +88,26 @@ impl Consumer {
             session_end: watch::channel(None).0,
             committing: Default::default(),
         });
-        let (topic, coordinator) = (topic.name.clone(), Coordinator::new(cluster.clone(), session_timeout));
-        let session = Session { shared: shared.clone(), topic, options, coordinator, assigned_from: None };
-        let ((changed, changes), (troubled, troubles)) = (mpsc::unbounded_channel(), mpsc::channel(1));
-        let (task, tail) = (Ok(Task::spawn(member::run(session, changed, troubled))), TopicTail::selective(cluster));
-        let (ends, past_the_end, is_assigned, delivered) = Default::default();
-        Consumer { shared, session_timeout, task, changes, troubles, tail, ends, past_the_end, is_assigned, delivered }
+
+        let coordinator = Coordinator::new(cluster.clone(), session_timeout);
+        let session =
+            Session { shared: shared.clone(), topic: topic.name.clone(), options, coordinator, assigned_from: None };
+        let (change_sender, changes) = mpsc::unbounded_channel();
+        let (error_sender, transient_errors) = mpsc::channel(1);
+        let task = Task::spawn(member::run(session, change_sender, error_sender));
+
+        Consumer {
+            shared,
+            session_timeout,
+            task: Ok(task),
+            changes,
+            transient_errors,
+            tail: TopicTail::selective(cluster),
+            ends: BTreeMap::new(),
+            past_the_end: Vec::new(),
+            is_assigned: false,
+            delivered: None,
+        }
     }
 
     /// Waits for up to `records_max` records of one partition. Returns no records if the partitions of this member have
@@ -103,13 +117,15 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::out_of_range`] if the partition does not have the next offset, mostly because retention has deleted it.
-    /// The next poll goes on at the nearest offset. After an error that [`Error::is_passing`], the caller may poll again.
+    /// The next poll continues at the nearest offset. After an error that [`Error::is_passing`], the caller may poll
+    /// again.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
         self.note_processed();
         if let Some(failed) = self.past_the_end.pop() {
             self.skip(&failed);
             return Err(failed);
         }
+
         let failed = |error| TailError { partition: None, error };
         let mut session_end = self.shared.session_end.subscribe();
         loop {
@@ -124,23 +140,24 @@ impl Consumer {
                     self.apply(change);
                     return Ok(Vec::new());
                 }
-                Some(error) = self.troubles.recv() => return Err(failed(error)),
+                Some(error) = self.transient_errors.recv() => return Err(failed(error)),
                 first = self.tail.next(), if has_session => first.inspect_err(|failed| self.skip(failed))?,
                 _ = session_end.changed(), if !has_session => continue,
             };
+
             // The process may have been paused during the wait.
             if session_end.borrow().is_none_or(|end| clock::now() >= end) {
                 self.tail.seek(first.partition, first.offset);
                 continue;
             }
+
             let mut records = vec![first];
             self.tail.add_received(&mut records, records_max);
             let last = records.last().expect("there is a first one");
             self.delivered = Some((last.partition, last.offset + 1));
-            self.tail
-                .last_read(last.partition)
-                .into_iter()
-                .for_each(|read| self.shared.note_seen(last.partition, read));
+            if let Some(read) = self.tail.last_read(last.partition) {
+                self.shared.note_seen(last.partition, read);
+            }
             return Ok(records);
         }
     }
@@ -168,18 +185,20 @@ impl Consumer {
     /// Commits all polled records now. The consumer also does this by itself: see [`ConsumerOptions::commit_every`].
     ///
     /// # Errors
-    /// [`ApiError::StaleMember`] if the group has gone on without this member. Another
+    /// [`ApiError::StaleMember`] if the group has continued without this member. Another
     /// member then gets the records since the last commit, and the next poll joins again.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.note_processed();
         if let Ok(task) = &mut self.task {
-            self.task = Err(select! {
+            let task_error = select! {
                 committed = self.shared.commit() => return committed,
                 error = task => error,
-            });
+            };
+            self.task = Err(task_error);
         }
+
         // Without its task, the member gets no next generation to wait for.
-        self.shared.commit_once().await.1
+        self.shared.commit_once().await.result
     }
 
     /// Commits all polled records and leaves the group, which gives the partitions to other members at once. After a
@@ -191,6 +210,7 @@ impl Consumer {
         let committed = self.commit().await;
         let Consumer { shared, task, session_timeout, .. } = self;
         drop(task);
+
         let member_id = shared.progress.borrow().member_id.clone();
         if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_passing) {
             let mut coordinator = Coordinator::new(shared.cluster.clone(), session_timeout);
@@ -211,11 +231,15 @@ impl Consumer {
     fn apply(&mut self, change: Change) {
         match change {
             Change::Assigned(added) => {
-                for (partition, asked, Range { start: first, end: next }) in added {
-                    self.tail.seek(partition, asked);
-                    self.ends.insert(partition, next);
-                    if asked > next {
-                        let error = Error::Server(ApiError::OffsetOutOfRange { asked, first, next });
+                for AddedPartition { partition, start, offsets } in added {
+                    self.tail.seek(partition, start);
+                    self.ends.insert(partition, offsets.end);
+                    if start > offsets.end {
+                        let error = Error::Server(ApiError::OffsetOutOfRange {
+                            asked: start,
+                            first: offsets.start,
+                            next: offsets.end,
+                        });
                         self.past_the_end.push(TailError { partition: Some(partition), error });
                     }
                 }
@@ -223,7 +247,9 @@ impl Consumer {
             }
             Change::Revoke(partitions, done) => {
                 for partition in partitions {
-                    self.tail.forget(partition).into_iter().for_each(|last| self.shared.note_seen(partition, last));
+                    if let Some(last) = self.tail.forget(partition) {
+                        self.shared.note_seen(partition, last);
+                    }
                     self.ends.remove(&partition);
                 }
                 self.is_assigned = false;
@@ -234,7 +260,9 @@ impl Consumer {
 
     /// Goes to the nearest offset that the partition has.
     fn skip(&mut self, failed: &TailError) {
-        let (Some(partition), Some(kept)) = (failed.partition, failed.error.out_of_range()) else { return };
+        let Some(partition) = failed.partition else { return };
+        let Some(kept) = failed.error.out_of_range() else { return };
+
         let nearest = self.tail.offset(partition).unwrap_or(0).min(kept.end).max(kept.start);
         self.tail.seek(partition, nearest);
         self.delivered = Some((partition, nearest));

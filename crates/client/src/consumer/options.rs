@@ -11,10 +11,10 @@ pub struct ConsumerOptions {
     pub start: Start,
     /// The strategies that the consumer accepts, the preferred one first. All members must have one in common.
     pub strategies: Vec<Strategy>,
-    /// The group gives the partitions to other members if it has not heard of this one for so long: 1 s to 30 min. A
-    /// task sends the heartbeats, also between two polls.
+    /// The group gives the partitions to other members if it has not heard from this one for this long: 1 s to 30 min.
+    /// A task sends the heartbeats, also between two polls.
     pub session_timeout: Duration,
-    /// How long a rebalance waits for the next poll. Then the group goes on without this member.
+    /// How long a rebalance waits for the next poll. Then the group continues without this member.
     pub rebalance_timeout: Duration,
     /// How often the consumer commits its processed records.
     pub commit_every: Duration,
@@ -32,7 +32,7 @@ impl Default for ConsumerOptions {
     }
 }
 
-/// How a group shares partitions. The names and the results are those of Kafka's clients.
+/// The partition assignment strategy. Names and results are the same as in Kafka clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strategy {
     /// Each member gets a range of the partitions of each topic.

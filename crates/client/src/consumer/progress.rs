@@ -10,7 +10,7 @@ use seedlog_runtime::watch;
 use std::collections::BTreeMap;
 
 pub struct Shared {
-    /// Has the id of the topic.
+    /// Has the topic id.
     pub cluster: Cluster,
     pub group: String,
     pub progress: watch::Sender<Progress>,
@@ -30,8 +30,8 @@ pub struct Progress {
     /// The member waits for the next generation.
     pub is_joining: bool,
     pub seen: Seen,
-    /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires while
-    /// the member is cut off, the member goes on from here. A second use of its start would skip records.
+    /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires
+    /// while the member is cut off, the member continues from here. A second use of its start would skip records.
     pub reached: BTreeMap<u32, u64>,
 }
 
@@ -39,6 +39,12 @@ pub struct Progress {
 pub struct Position {
     pub processed: u64,
     pub committed: Option<u64>,
+}
+
+pub struct CommitAttempt {
+    /// The generation that the request named.
+    pub generation: i32,
+    pub result: Result<(), Error>,
 }
 
 impl Shared {
@@ -52,13 +58,14 @@ impl Shared {
     /// Commits the processed records. During a cooperative rebalance, the call may wait for the next generation.
     ///
     /// # Errors
-    /// [`ApiError::StaleMember`] if the group has gone on without this member.
+    /// [`ApiError::StaleMember`] if the group has continued without this member.
     pub async fn commit(&self) -> Result<(), Error> {
         loop {
-            let (generation, result) = self.commit_once().await;
+            let CommitAttempt { generation, result } = self.commit_once().await;
             if !is_stale(&result) {
                 return result;
             }
+
             let mut progress = self.progress.subscribe();
             let joined = progress.wait_for(|progress| !progress.is_joining).await;
             if joined.is_ok_and(|progress| progress.generation == generation) {
@@ -67,26 +74,33 @@ impl Shared {
         }
     }
 
-    /// Returns also the generation that the commit named.
-    pub async fn commit_once(&self) -> (i32, Result<(), Error>) {
+    /// Commits the processed records in the current generation.
+    pub async fn commit_once(&self) -> CommitAttempt {
         self.commit_with(Vec::new()).await
     }
 
     /// As [`Shared::commit_once`], with offsets for the partitions of other members.
-    pub async fn commit_with(&self, others: Vec<(u32, u64)>) -> (i32, Result<(), Error>) {
+    pub async fn commit_with(&self, others: Vec<(u32, u64)>) -> CommitAttempt {
         let _turn = self.committing.lock().await;
-        let (member_id, generation, offsets) = {
-            let Progress { member_id, generation, partitions, .. } = &*self.progress.borrow();
-            let changed = partitions.iter().filter(|(_, it)| it.committed != Some(it.processed));
-            (
-                member_id.clone(),
-                *generation,
-                changed.map(|(number, it)| (*number, it.processed)).chain(others).collect::<Vec<_>>(),
-            )
-        };
-        if offsets.is_empty() {
-            return (generation, Ok(()));
+
+        let member_id;
+        let generation;
+        let mut offsets = Vec::new();
+        {
+            let progress = self.progress.borrow();
+            member_id = progress.member_id.clone();
+            generation = progress.generation;
+            for (partition, position) in &progress.partitions {
+                if position.committed != Some(position.processed) {
+                    offsets.push((*partition, position.processed));
+                }
+            }
         }
+        offsets.extend(others);
+        if offsets.is_empty() {
+            return CommitAttempt { generation, result: Ok(()) };
+        }
+
         let offset = |&(partition, offset): &(u32, u64)| PartitionOffset { partition, offset, metadata: String::new() };
         let request = CommitOffsetsRequest {
             group: self.group.clone(),
@@ -95,23 +109,26 @@ impl Shared {
             generation: generation.cast_unsigned(),
             mirror: false,
         };
+
         let seen = self.progress.borrow().seen.clone();
         let result = self.cluster.commit_after(&seen, request).await;
         let result = result.map_err(|error| match error {
             Error::Unsettled { last } => *last,
             error => error,
         });
+
         self.progress.send_if_modified(|progress| {
             if result.is_ok() {
                 progress.seen.note_checked(&seen);
             }
-            for (number, offset) in offsets.into_iter().filter(|_| result.is_ok() && progress.generation == generation)
-            {
-                progress.partitions.entry(number).and_modify(|position| position.committed = Some(offset));
+            if result.is_ok() && progress.generation == generation {
+                for (number, offset) in offsets {
+                    progress.partitions.entry(number).and_modify(|position| position.committed = Some(offset));
+                }
             }
             false
         });
-        (generation, result)
+        CommitAttempt { generation, result }
     }
 }
 

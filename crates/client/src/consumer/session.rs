@@ -26,11 +26,11 @@ pub struct Session {
     pub assigned_from: Option<(BTreeSet<String>, Counts)>,
 }
 
-/// Why the member has no place in the current generation.
+/// Why the member is not part of the current generation.
 pub enum Setback {
     /// The group rebalances, and waits for this member.
     Rebalance,
-    /// The group has gone on without this member.
+    /// The group has continued without this member.
     Removed,
     Failed(Error),
 }
@@ -52,7 +52,8 @@ impl Session {
             }
             self.shared.progress.send_modify(|progress| progress.member_id = joined.member_id);
         };
-        self.judge(joined.error, &joined.protocol)?;
+        self.check_code(joined.error, &joined.protocol)?;
+
         let request = SyncGroupRequest {
             assignments: self.assignments(&joined).await?,
             group: self.shared.group.clone(),
@@ -63,28 +64,31 @@ impl Session {
             protocol: Some(joined.protocol),
         };
         let (synced, sent) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
-        self.judge(synced.error, "")?;
+        self.check_code(synced.error, "")?;
         self.renew(sent);
+
         let assignment: Assignment = consumer::decode(&synced.assignment).unwrap_or_default();
         let own = assignment.topics.into_iter().filter(|topic| topic.name == self.topic);
-        Ok((joined.generation, own.flat_map(|topic| topic.partitions).flat_map(u32::try_from).collect()))
+        let partitions = own.flat_map(|topic| topic.partitions).flat_map(u32::try_from).collect();
+        Ok((joined.generation, partitions))
     }
 
     fn join_request(&self) -> JoinGroupRequest {
         let progress = self.shared.progress.borrow();
-        let partitions = progress.partitions.keys().map(|number| number.cast_signed()).collect();
-        let owned = Some(ByTopic { name: self.topic.clone(), partitions }).filter(|it| !it.partitions.is_empty());
-        let subscription = Subscription {
-            topics: vec![self.topic.clone()],
-            generation: if owned.is_some() { progress.generation } else { -1 },
-            owned: owned.into_iter().collect(),
-            ..Subscription::default()
-        };
+        let mut subscription =
+            Subscription { topics: vec![self.topic.clone()], generation: -1, ..Subscription::default() };
+        if !progress.partitions.is_empty() {
+            let partitions = progress.partitions.keys().map(|number| number.cast_signed()).collect();
+            subscription.owned = vec![ByTopic { name: self.topic.clone(), partitions }];
+            subscription.generation = progress.generation;
+        }
+
         let protocol = |it: &Strategy| GroupProtocol {
             name: it.name().to_owned(),
             subscription: subscription.to_bytes(*it == Strategy::CooperativeSticky),
         };
         let ms = |time: Duration| time.as_millis().try_into().unwrap_or(i32::MAX);
+
         JoinGroupRequest {
             group: self.shared.group.clone(),
             session_timeout_ms: ms(self.options.session_timeout),
@@ -96,7 +100,7 @@ impl Session {
         }
     }
 
-    /// Only the group's leader gets the members.
+    /// Only the group leader gets the members.
     async fn assignments(&mut self, joined: &JoinGroupResponse) -> Result<Vec<MemberAssignment>, Error> {
         if joined.leader_id != joined.member_id {
             self.assigned_from = None;
@@ -104,13 +108,17 @@ impl Session {
         if joined.members.is_empty() {
             return Ok(Vec::new());
         }
+
         let strategy = Strategy::named(&joined.protocol).ok_or(Error::BadAnswer { what: "an unknown strategy" })?;
         let members: Vec<Subscription> =
             joined.members.iter().map(|member| consumer::decode(&member.subscription).unwrap_or_default()).collect();
         let topics: BTreeSet<String> = members.iter().flat_map(|member| member.topics.clone()).collect();
         let counts = self.counts(&topics).await?;
-        let assigned = joined.members.iter().zip(assign(strategy, &members, &counts)).map(|(member, assignment)| {
-            MemberAssignment { member_id: member.member_id.clone(), assignment: assignment.to_bytes() }
+
+        let assignments = assign(strategy, &members, &counts);
+        let assigned = joined.members.iter().zip(assignments).map(|(member, assignment)| MemberAssignment {
+            member_id: member.member_id.clone(),
+            assignment: assignment.to_bytes(),
         });
         self.assigned_from = Some((topics, counts));
         Ok(assigned.collect())
@@ -119,35 +127,41 @@ impl Session {
     async fn counts(&mut self, topics: &BTreeSet<String>) -> Result<Counts, Error> {
         let topics = Some(topics.iter().map(MetadataTopic::named).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
-        let (answer, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
-        Ok(answer.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions.len()))).collect())
+        let (response, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
+        Ok(response.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions.len()))).collect())
     }
 
-    /// The group's leader asks for a rebalance if a topic has more partitions than it has assigned.
+    /// The group leader asks for a rebalance if a topic has more partitions than it has assigned.
     pub async fn check_partitions(&mut self) -> Result<(), Setback> {
         let Some((topics, before)) = self.assigned_from.clone() else { return Ok(()) };
         let now = self.counts(&topics).await?;
-        if now.iter().any(|(topic, count)| Some(count) > before.get(topic)) { Err(Setback::Rebalance) } else { Ok(()) }
+        let has_grown = now.iter().any(|(topic, count)| before.get(topic).is_none_or(|before| count > before));
+        if has_grown { Err(Setback::Rebalance) } else { Ok(()) }
     }
 
     pub async fn heartbeat(&mut self) -> Result<(), Setback> {
-        let (member_id, generation) = {
+        let request = {
             let progress = self.shared.progress.borrow();
-            (progress.member_id.clone(), progress.generation)
+            HeartbeatRequest {
+                group: self.shared.group.clone(),
+                generation: progress.generation,
+                member_id: progress.member_id.clone(),
+                instance_id: None,
+            }
         };
-        let request = HeartbeatRequest { group: self.shared.group.clone(), generation, member_id, instance_id: None };
+
         let (response, sent) = self.coordinator.call(&request, false, |it| (it.error, "")).await?;
         if matches!(response.error, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS) {
             self.renew(sent);
         }
-        self.judge(response.error, "")
+        self.check_code(response.error, "")
     }
 
     fn renew(&self, sent: Instant) {
         self.shared.session_end.send(Some(sent + self.options.session_timeout));
     }
 
-    fn judge(&self, code: ErrorCode, reason: &str) -> Result<(), Setback> {
+    fn check_code(&self, code: ErrorCode, reason: &str) -> Result<(), Setback> {
         let what = || if reason.is_empty() { code.name().to_owned() } else { reason.to_owned() };
         Err(match code {
             ErrorCode::NONE => return Ok(()),

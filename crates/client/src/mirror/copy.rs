@@ -1,6 +1,6 @@
 //! One turn of one partition: reads batches from the source, and appends them to the copy at the same offsets.
 //!
-//! No call of a turn is repeated. After a failure, the next round finds the position and compares the records there.
+//! No call of a turn is retried. After a failure, the next round finds the position and compares the records there.
 
 use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
-/// A turn ends after so many reads, so that other partitions do not wait for a long one.
+/// A turn ends after this many reads, so that other partitions do not wait for a long one.
 const READS_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
 
@@ -31,12 +31,14 @@ impl Mirror {
         // A connection can break and open again between two calls, without an error.
         let history = History::with(self.compare(pair, status).await?);
         let (from, to) = self.sides(pair, status.partition);
+
         let mut next = self.read(&from, &history, status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
-            let rest = batches.offsets.end..if reads < READS_MAX { status.source.end } else { 0 };
+            let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
             let (written, read) = join(self.write(&from, &to, status, batches), self.read(&from, &history, rest)).await;
-            next = written.and(read)?;
+            written?;
+            next = read?;
         }
         Ok(())
     }
@@ -79,18 +81,22 @@ impl Mirror {
                 raise_size_limit(from, to).await?;
                 continue;
             }
+
             // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
             if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
                 && let Some(batch) = rest.batches.pop_front().filter(|batch| batch.count() > 1)
             {
-                for half in [batch.count() / 2..batch.count(), 0..batch.count() / 2] {
-                    rest.batches.push_front(cut(&batch, half).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?);
+                let middle = batch.count() / 2;
+                for positions in [middle..batch.count(), 0..middle] {
+                    let half = cut(&batch, positions).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
+                    rest.batches.push_front(half);
                 }
                 continue;
             }
             return Err(match MirrorError::at(Side::Destination)(error) {
                 MirrorError::Call { error, .. } if !error.is_passing() => {
-                    let (topic, partition) = (status.topic.clone(), status.partition);
+                    let topic = status.topic.clone();
+                    let partition = status.partition;
                     MirrorError::Refused { topic, partition, offset: rest.offsets.start, error }
                 }
                 error => error,
@@ -102,7 +108,9 @@ impl Mirror {
     /// expects its offset, so neither a late request nor one after a failure can put a record at another place.
     async fn append(&self, client: Client, rest: &mut Batches) -> Result<(), Error> {
         let (mut sender, mut results) = client.produce_stream().await?;
-        let (batches, mut offset) = (rest.batches.clone(), rest.offsets.start);
+        let batches = rest.batches.clone();
+        let mut offset = rest.offsets.start;
+
         let sending = async move {
             for batch in batches {
                 let request = ProduceRequest {
@@ -121,9 +129,14 @@ impl Mirror {
             }
             Ok(())
         };
-        let answering = async {
+
+        let receiving = async {
             while let Some(count) = rest.batches.front().map(|batch| u64::from(batch.count())) {
-                results.next().await.ok_or_else(|| results.take_ended_idle().unwrap_or(Error::StreamEnded))??;
+                let Some(result) = results.next().await else {
+                    return Err(results.take_ended_idle().unwrap_or(Error::StreamEnded));
+                };
+                result?;
+
                 rest.batches.pop_front();
                 rest.offsets.start += count;
                 let mut progress = self.locked();
@@ -132,7 +145,8 @@ impl Mirror {
             }
             Ok(())
         };
-        try_join(sending, answering).await.map(|_| ())
+
+        try_join(sending, receiving).await.map(|_| ())
     }
 }
 
@@ -174,7 +188,9 @@ mod tests {
 
     fn batch(times: Range<i64>) -> Batch {
         let mut builder = Builder::with_capacity(0);
-        times.for_each(|time| builder.push(time, Some(&[7; 200]), None, [("null", None)].into_iter()));
+        for time in times {
+            builder.push(time, Some(&[7; 200]), None, [("null", None)].into_iter());
+        }
         builder.finish(Compression::Zstd)
     }
 

@@ -1,12 +1,18 @@
-//! The records that a mirror must copy before it may end with a success.
+//! The records that a mirror must copy before it may finish successfully.
 
 use super::MirrorError;
 use super::pair::Pair;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 
-/// The topics of the source as the mirror first saw them, by id, and whether their copies had these ends at the last look.
-pub(super) struct FirstEnds(BTreeMap<u32, (Topic, bool)>);
+/// The source topics as the mirror first saw them, by id.
+pub(super) struct FirstEnds(BTreeMap<u32, Goal>);
+
+struct Goal {
+    first: Topic,
+    /// The copy had reached the ends of `first` at the last check.
+    is_copied: bool,
+}
 
 fn end(topic: Option<&Topic>, partition: u32) -> u64 {
     topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.next_offset)
@@ -14,12 +20,13 @@ fn end(topic: Option<&Topic>, partition: u32) -> u64 {
 
 impl FirstEnds {
     pub fn of(topics: impl IntoIterator<Item = Topic>) -> FirstEnds {
-        FirstEnds(topics.into_iter().map(|topic| (topic.id, (topic, false))).collect())
+        let goals = topics.into_iter().map(|first| (first.id, Goal { first, is_copied: false }));
+        FirstEnds(goals.collect())
     }
 
     /// The offset that the copy of the partition must reach.
     pub fn end(&self, topic_id: u32, partition: u32) -> u64 {
-        end(self.0.get(&topic_id).map(|(topic, _)| topic), partition)
+        end(self.0.get(&topic_id).map(|goal| &goal.first), partition)
     }
 
     /// Checks that each topic is copied, or can still be copied.
@@ -28,13 +35,14 @@ impl FirstEnds {
     /// If the source no longer has records that a copy lacks.
     pub fn update(&mut self, pairs: &[Pair]) -> Result<(), MirrorError> {
         let pairs: BTreeMap<u32, &Pair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
-        for (id, (first, is_copied)) in &mut self.0 {
+        for (id, Goal { first, is_copied }) in &mut self.0 {
             let topic = first.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
                 Some(pair) => pair,
                 None if *is_copied => continue,
                 None => return Err(MirrorError::Unfinished { topic }),
             };
+
             *is_copied = true;
             for (partition, before) in (0..).zip(first.partitions.iter().map(|it| it.next_offset)) {
                 let now = end(Some(&pair.source), partition);

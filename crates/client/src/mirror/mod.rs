@@ -58,12 +58,13 @@ impl Default for MirrorOptions {
     }
 }
 
-/// How far a mirror is.
+/// The progress of a mirror.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
     /// The number of records that the destination has acknowledged to this mirror.
     pub copied: u64,
-    /// The number of records that are still to be copied, as last seen. `None`: not known yet, or the last round failed.
+    /// The number of records that are still to be copied, as last seen. `None`: not known yet, or the last round
+    /// failed.
     pub lag: Option<u64>,
 }
 
@@ -76,7 +77,7 @@ pub enum News {
     Skipped { topic: String, partition: u32, trimmed: Range<u64> },
     /// The source no longer lists this topic. The destination keeps its copy.
     SourceDeleted { topic: String },
-    /// The destination does not take the committed offsets of this group. The mirror goes on, and tries them again.
+    /// The destination does not take the committed offsets of this group. The mirror continues, and tries them again.
     OffsetsRefused { group: String, error: Error },
     /// The mirror cannot copy now and will try again.
     Trouble { error: MirrorError },
@@ -93,11 +94,13 @@ pub enum News {
 /// # let other_dir = tempfile::tempdir()?;
 /// # let config = seedlog_agent::Config::new(other_dir.path().into(), ([127, 0, 0, 1], 0).into());
 /// # let other = seedlog_agent::Agent::start(config, std::sync::Arc::new(seedlog_runtime::disk::RealDisk)).await?;
-/// # let (from, to) = (node.rpc_addr().to_string(), other.rpc_addr().to_string());
+/// # let from = node.rpc_addr().to_string();
+/// # let to = other.rpc_addr().to_string();
 /// use seedlog_client::mirror::{Mirror, MirrorOptions};
 /// use seedlog_client::{Cluster, Record};
 ///
-/// let (source, destination) = (Cluster::connect([&from])?, Cluster::connect([&to])?);
+/// let source = Cluster::connect([&from])?;
+/// let destination = Cluster::connect([&to])?;
 /// source.produce(Record { value: "hello".into(), ..Record::default() }).await?;
 /// let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
 /// let mirror = Mirror::new(source, destination.clone(), options);
@@ -131,7 +134,9 @@ impl Mirror {
     where
         F: Future<Output = Result<(), MirrorError>>,
     {
-        let at_once = (self.options.buffer_bytes_max >> 21).clamp(1, 64);
+        let bytes_per_partition = 2 << 20;
+        let at_once = (self.options.buffer_bytes_max / bytes_per_partition).clamp(1, 64);
+
         let mut waiting = partitions.iter();
         let mut running: FuturesUnordered<F> = waiting.by_ref().take(at_once).map(&work).collect();
         while let Some(done) = running.next().await {

@@ -102,7 +102,8 @@ impl Pair {
             // A restored source has another cluster id. The last records decide whether the copy continues.
             _ => {}
         }
-        let (at_source, at_destination) = (self.source.partitions.len(), copy.partitions.len());
+        let at_source = self.source.partitions.len();
+        let at_destination = copy.partitions.len();
         if at_destination > at_source {
             return Err(MirrorError::MorePartitions { topic, at_source, at_destination });
         }

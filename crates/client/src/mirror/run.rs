@@ -4,7 +4,7 @@ use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, News, Side};
-use crate::cluster::{PAUSE_LEAST, next_pause};
+use crate::cluster::{BACKOFF_MIN, next_backoff};
 use seedlog_api::v1::{Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
@@ -36,12 +36,13 @@ impl Mirror {
     /// # Errors
     /// If trying again cannot help: see [`MirrorError`].
     pub async fn run(&self, mut report: impl FnMut(News) + Send) -> Result<(), MirrorError> {
-        let (mut pause, mut run) = (PAUSE_LEAST, Run::default());
+        let mut pause = BACKOFF_MIN;
+        let mut run = Run::default();
         loop {
             let before = self.progress().copied;
             let round = self.round(&mut run, &mut report).await;
             if round.is_ok() || self.progress().copied > before {
-                pause = PAUSE_LEAST;
+                pause = BACKOFF_MIN;
             }
             match round {
                 Ok(0) if self.options.ends_at_end => return Ok(()),
@@ -49,9 +50,10 @@ impl Mirror {
                 Ok(_) => {}
                 Err(error) if !error.is_passing() => return Err(error),
                 Err(error) => {
-                    (run.is_compared, self.locked().lag) = (false, None);
+                    run.is_compared = false;
+                    self.locked().lag = None;
                     report(News::Trouble { error });
-                    clock::sleep(next_pause(&mut pause)).await;
+                    clock::sleep(next_backoff(&mut pause)).await;
                 }
             }
         }
@@ -97,8 +99,8 @@ impl Mirror {
             run.new_copies.remove(&pair.source.name);
         }
         self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
-        let (turns, is_due) =
-            (turns.len(), run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now()));
+        let turns = turns.len();
+        let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
         if is_due || (turns == 0 && self.options.ends_at_end) {
             let copied = self.copy_offsets(&pairs, &mut run.refused_groups, report).await;
             // Many groups take long, and the records must get their turn in between.
@@ -110,7 +112,8 @@ impl Mirror {
 
     /// Makes the copy exist, name its source and have all partitions. Returns its id.
     async fn claim(&self, pair: &mut Pair) -> Result<u32, MirrorError> {
-        let (topic, partitions) = (self.destination.topic(&pair.source.name), pair.source.partitions.len());
+        let topic = self.destination.topic(&pair.source.name);
+        let partitions = pair.source.partitions.len();
         let grown = TopicChange { partitions: Some(partitions as u32), ..TopicChange::default() };
         let claimed = TopicChange { mirror_of: Some(pair.mirror_of.clone()), ..grown.clone() };
         let changed = match &pair.copy {
@@ -145,7 +148,8 @@ impl Mirror {
         report: Report<'_>,
     ) -> Result<(), MirrorError> {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
-        let (topic, partition) = (status.topic.clone(), status.partition);
+        let topic = status.topic.clone();
+        let partition = status.partition;
         // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
         let loses_nothing = is_new_copy && status.destination.is_empty();
         if !loses_nothing && !self.options.skip_trimmed {

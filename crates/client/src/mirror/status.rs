@@ -9,7 +9,7 @@ use futures_util::future::{TryFutureExt as _, try_join};
 use seedlog_api::v1::{Record, Topic};
 use std::collections::BTreeMap;
 
-/// How far a copy is.
+/// The progress of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MirrorStatus {
     pub source_id: String,
@@ -34,14 +34,14 @@ impl Mirror {
     /// Asks both clusters how far the copy is.
     ///
     /// # Errors
-    /// If a cluster does not answer, or if the mirror could not continue this copy: see [`MirrorError`]. Deleted
-    /// records are no error here: see [`MirrorStatus::gap`].
+    /// If a cluster does not respond, or if the mirror could not continue this copy: see [`MirrorError`]. Deleted
+    /// records are not an error here: see [`MirrorStatus::gap`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
         self.find_named().await?;
         Ok(self.list_pairs(&Claimed::new(), true).await?.0)
     }
 
-    /// What a mirror that ends must copy. Asks only the source, because the destination may answer much later.
+    /// What a mirror that ends must copy. Asks only the source, because the destination may respond much later.
     pub(super) async fn first_ends(&self) -> Result<FirstEnds, MirrorError> {
         let mut topics = BTreeMap::new();
         if self.options.ends_at_end {
@@ -73,12 +73,14 @@ impl Mirror {
         if source_id == destination_id {
             return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
+
         let mut pairs: Vec<Pair> =
             topics.into_iter().map(|(name, topic)| Pair::new(&source_id, topic, copies.remove(&name))).collect();
         let named = &self.options.topics;
         pairs.retain(
             |pair| if named.is_empty() { !pair.is_unused_default() } else { named.contains(&pair.source.name) },
         );
+
         let mut comparisons = Vec::new();
         for pair in &pairs {
             pair.check(&destination_id, claimed.get(&pair.source.name).copied())?;
@@ -87,6 +89,7 @@ impl Mirror {
             }
         }
         self.for_each(&comparisons, |(pair, status)| self.compare(pair, status).map_ok(drop)).await?;
+
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
         let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
             Some(MirrorError::Trimmed { trimmed: it.trimmed()?, topic: it.topic, partition: it.partition })
@@ -108,9 +111,12 @@ impl Mirror {
         let Some(offset) = destination.end.checked_sub(1) else { return Ok(None) };
         if !source.contains(&offset) || destination.is_empty() {
             // One side has deleted the record, so only the ids of cluster and topic identify it.
-            let other = |copy: &Topic| MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() };
-            return pair.foreign_copy().map(other).map_or(Ok(None), Err);
+            return match pair.foreign_copy() {
+                Some(copy) => Err(MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() }),
+                None => Ok(None),
+            };
         }
+
         let (from, to) = self.sides(pair, partition);
         let ((original, last), (copy, _)) =
             try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
@@ -125,7 +131,7 @@ async fn content(partition: Cluster, side: Side, offset: u64) -> Result<(Record,
     Ok((Record { term: 0, append_time_ms: 0, ..record }, last))
 }
 
-/// The id of the cluster, and its topics by name.
+/// The cluster id, and its topics by name.
 async fn list(cluster: &Cluster, side: Side) -> Result<(String, BTreeMap<String, Topic>), MirrorError> {
     let failed = |error: Error| match (cluster.id(), cluster.replaced_by()) {
         (Some(was), Some(is)) => MirrorError::ClusterChanged { side, was, is },

@@ -30,7 +30,9 @@ impl Group {
             seedlog_runtime::spawn(listener.serve(node.services(), pending()));
             group.nodes.push(node);
         }
-        (0..count).for_each(|teller| group.tells(teller, 0, 1));
+        for teller in 0..count {
+            group.tells(teller, 0, 1);
+        }
         group
     }
 
@@ -221,19 +223,25 @@ async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_c
     let group = Group::of(3).await;
     let cluster = group.cluster(&[1]);
     cluster.produce_batch(records(&["a", "b"])).await.unwrap();
-    group.nodes.iter().for_each(|node| node.seen.stalled.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.stalled.store(true, Relaxed);
+    }
     let mut tail = cluster.tail(Start::Latest);
     assert_eq!(tail.offset(), None);
     assert!(clock::timeout(SHORT, tail.next()).await.is_err());
     assert_eq!(tail.offset(), Some(2));
     cluster.produce_batch(records(&["c", "d"])).await.unwrap();
-    group.nodes.iter().for_each(|node| node.seen.stalled.store(false, Relaxed));
+    for node in &group.nodes {
+        node.seen.stalled.store(false, Relaxed);
+    }
     assert_eq!(tail.next().await.unwrap().value, "c");
     tail.seek(1);
     assert_eq!(tail.next().await.unwrap().value, "b");
     // The tail notices the silence even if each call waits only for a short time.
     cluster.produce_batch(records(&["e"])).await.unwrap();
-    group.nodes.iter().for_each(|node| node.seen.stalled.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.stalled.store(true, Relaxed);
+    }
     tail.seek(3);
     let stalled = clock::now();
     let until_it_is_there = async {
@@ -242,7 +250,9 @@ async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_c
                 return next.unwrap();
             }
             if clock::now() - stalled > 4 * SHORT {
-                group.nodes.iter().for_each(|node| node.seen.stalled.store(false, Relaxed));
+                for node in &group.nodes {
+                    node.seen.stalled.store(false, Relaxed);
+                }
             }
         }
     };
@@ -268,7 +278,9 @@ async fn a_call_ends_in_time_although_a_try_would_take_longer() {
     let options = ClusterOptions { call_timeout: SHORT * 2, try_max: Duration::from_secs(60), ..Group::options() };
     let cluster = group.cluster_with(&[0, 1, 2], options);
     cluster.produce_batch(records(&["a"])).await.unwrap();
-    group.nodes.iter().for_each(|node| node.seen.silent.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.silent.store(true, Relaxed);
+    }
     let asked = clock::now();
     let error = cluster.produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown);
@@ -283,7 +295,9 @@ async fn with_a_timeout_of_zero_each_server_is_tried_once() {
     cluster.ready(Duration::from_secs(20)).await.unwrap();
     group.nodes[0].seen.down.store(true, Relaxed);
     assert_eq!(cluster.produce_if(records(&["a"]), &sequence(0)).await.unwrap().first_offset, 0);
-    group.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.down.store(true, Relaxed);
+    }
     let before: u32 = group.produced().iter().sum();
     cluster.produce_if(records(&["b"]), &sequence(1)).await.unwrap_err();
     assert_eq!(group.produced().iter().sum::<u32>() - before, 3);
@@ -291,7 +305,8 @@ async fn with_a_timeout_of_zero_each_server_is_tried_once() {
 
 #[tokio::test]
 async fn a_server_of_another_cluster_gets_nothing_and_is_named() {
-    let (ours, other) = (Group::of(2).await, Group::of(1).await);
+    let ours = Group::of(2).await;
+    let other = Group::of(1).await;
     ours.belongs_to("ours");
     other.belongs_to("another");
     // The first answer decides which cluster is the right one.
@@ -302,13 +317,17 @@ async fn a_server_of_another_cluster_gets_nothing_and_is_named() {
     cluster.produce_batch(records(&["a"])).await.unwrap();
     other.nodes[0].seen.down.store(false, Relaxed);
     other.asked_again().await;
-    ours.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
+    for node in &ours.nodes {
+        node.seen.down.store(true, Relaxed);
+    }
     cluster.produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
     cluster.consume(0).await.unwrap_err();
     assert_eq!((other.produced(), other.read()), (vec![0], vec![0]));
 
     // Another cluster now has the addresses of the first one.
-    ours.nodes.iter().for_each(|node| node.seen.down.store(false, Relaxed));
+    for node in &ours.nodes {
+        node.seen.down.store(false, Relaxed);
+    }
     ours.belongs_to("a third");
     ours.asked_again().await;
     let error = cluster.produce_if(records(&["c"]), &sequence(0)).await.unwrap_err().to_string();

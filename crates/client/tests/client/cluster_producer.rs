@@ -102,10 +102,14 @@ async fn only_the_record_that_is_refused_is_left_out() {
 async fn a_record_that_no_server_accepts_in_time_is_reported_as_not_written() {
     let group = Group::of(3).await;
     let options = ProducerOptions { delivery_timeout: SHORT, ..ProducerOptions::default() };
-    group.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.down.store(true, Relaxed);
+    }
     let producer = group.cluster(&[0]).producer(options);
     assert_eq!(offsets(&sent(&producer, &["a", "b"]).await), [Err(Outcome::NotWritten); 2]);
-    group.nodes.iter().for_each(|node| node.seen.down.store(false, Relaxed));
+    for node in &group.nodes {
+        node.seen.down.store(false, Relaxed);
+    }
     writes_go_on(&producer).await;
 }
 
@@ -115,16 +119,22 @@ async fn an_unanswered_record_is_given_up_in_time_and_its_outcome_is_open() {
     let options = ProducerOptions { delivery_timeout: SHORT * 2, ..ProducerOptions::default() };
     let producer = group.cluster(&[0]).producer(options);
     sent(&producer, &["a"]).await;
-    group.nodes.iter().for_each(|node| node.seen.silent.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.silent.store(true, Relaxed);
+    }
     assert_eq!(offsets(&sent(&producer, &["b"]).await), [Err(Outcome::Unknown)]);
-    group.nodes.iter().for_each(|node| node.seen.silent.store(false, Relaxed));
+    for node in &group.nodes {
+        node.seen.silent.store(false, Relaxed);
+    }
     writes_go_on(&producer).await;
 }
 
 #[tokio::test]
 async fn records_without_an_outcome_take_bounded_memory() {
     let group = Group::of(3).await;
-    group.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
+    for node in &group.nodes {
+        node.seen.down.store(true, Relaxed);
+    }
     let options = ProducerOptions { buffer_bytes_max: 1_000, ..ProducerOptions::default() };
     let producer = group.cluster(&[0]).producer(options);
     let mut deliveries = Vec::new();
@@ -132,7 +142,9 @@ async fn records_without_an_outcome_take_bounded_memory() {
         deliveries.push(taken.unwrap());
     }
     assert_eq!(deliveries.len(), 7, "each takes 128 bytes and its own");
-    group.nodes.iter().for_each(|node| node.seen.down.store(false, Relaxed));
+    for node in &group.nodes {
+        node.seen.down.store(false, Relaxed);
+    }
     clock::timeout(LIMIT, producer.send(record("b"))).await.expect("there is room again").unwrap();
 }
 
@@ -157,7 +169,9 @@ async fn a_record_that_no_message_can_hold_is_refused_at_once() {
 async fn followers_forward_the_records_if_the_leader_cannot_be_reached() {
     let group = Group::of(3).await;
     // Two addresses without a node, and an invalid address.
-    (0..3).for_each(|teller| group.advertises(teller, &["127.0.0.1:9", "127.0.0.1:10", "no address"]));
+    for teller in 0..3 {
+        group.advertises(teller, &["127.0.0.1:9", "127.0.0.1:10", "no address"]);
+    }
     let producer = producer(&group);
     assert_eq!(offsets(&sent(&producer, &["a", "b", "c"]).await), [Ok(0), Ok(1), Ok(2)]);
     let streams: u32 = group.nodes.iter().map(|node| node.seen.streams.load(Relaxed)).sum();
@@ -209,14 +223,18 @@ async fn an_ordered_producer_tries_each_server_and_again_until_its_timeout() {
         sent(&producer, &["a"]).await;
         group.nodes[0].seen.down.store(true, Relaxed);
         assert_eq!(offsets(&sent(&producer, &["b"]).await), [Ok(1)], "{delivery_timeout:?}");
-        group.nodes.iter().for_each(|node| node.seen.down.store(true, Relaxed));
+        for node in &group.nodes {
+            node.seen.down.store(true, Relaxed);
+        }
         if delivery_timeout.is_zero() {
             assert!(sent(&producer, &["c"]).await[0].is_err());
             clock::timeout(LIMIT, producer.ended()).await.expect("the producer ends when no node answers");
         } else {
             let delivery = producer.send(record("c")).await.unwrap();
             clock::sleep(SHORT).await;
-            group.nodes.iter().for_each(|node| node.seen.down.store(false, Relaxed));
+            for node in &group.nodes {
+                node.seen.down.store(false, Relaxed);
+            }
             assert_eq!(clock::timeout(LIMIT, delivery).await.unwrap().unwrap().offset, 2);
         }
     }

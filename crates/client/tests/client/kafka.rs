@@ -21,7 +21,8 @@ use std::time::Duration;
 /// Runs `test` with a connection to a new node, and the node's address. A segment has four entries.
 async fn with_node(test: impl AsyncFnOnce(Connection, &str)) {
     let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
-    (config.log.index_rows_max, config.limits.wait_ms_max) = (4, 3_600_000);
+    config.log.index_rows_max = 4;
+    config.limits.wait_ms_max = 3_600_000;
     let node = Agent::start(config, Arc::new(SimDisk::new(1))).await.unwrap();
     node.node().monitor().ready().await.unwrap();
     let address = node.rpc_addr().to_string();
@@ -139,7 +140,8 @@ async fn a_produce_request_may_have_tagged_fields_everywhere() {
 #[tokio::test]
 async fn the_second_batch_of_an_unknown_producer_is_not_appended_after_its_first_one_failed() {
     with_node(async |mut connection, address| {
-        let (last, mut damaged) = (ProducerSequence::SEQUENCE_MAX, numbered(7, 0, 0, 1));
+        let last = ProducerSequence::SEQUENCE_MAX;
+        let mut damaged = numbered(7, 0, 0, 1);
         damaged.topics[0].partitions[0].batch.truncate(65);
         for request in [damaged, numbered(7, 0, 1, 1)] {
             connection.send(&request).await.unwrap();
@@ -165,7 +167,9 @@ async fn a_timestamp_finds_the_first_record_that_is_not_older_in_any_segment() {
         let timestamps = [30, 10, 20, 5, 25, 60, 40, -1, 50, 55, 45, 70, 65, 1, 2, 3, 4, 5, 6, 7];
         for (pair, codec) in timestamps.chunks(2).zip(Compression::ALL.into_iter().cycle()) {
             let mut builder = Builder::with_capacity(0);
-            pair.iter().for_each(|timestamp| builder.push(*timestamp, None, None, std::iter::empty()));
+            for timestamp in pair.iter() {
+                builder.push(*timestamp, None, None, std::iter::empty());
+            }
             produce(&mut connection, &write(builder.finish(codec).bytes())).await.unwrap();
         }
         for asked in 0..72 {
@@ -232,7 +236,8 @@ async fn the_response_to_a_request_with_many_bad_parts_is_small() {
 #[tokio::test]
 async fn hostile_bytes_end_only_their_own_connection_and_write_nothing() {
     with_node(async |mut connection, address| {
-        let (metadata, batch) = (request_frame(&MetadataRequest::default(), 1, 0, ""), Batch::from_iter(["x"]));
+        let metadata = request_frame(&MetadataRequest::default(), 1, 0, "");
+        let batch = Batch::from_iter(["x"]);
         let produce_frame = request_frame(&write(batch.bytes()), 8, 0, "");
         let changed =
             |frame: &[u8], at: usize, bytes: &[u8]| [&frame[..at], bytes, &frame[at + bytes.len()..]].concat();

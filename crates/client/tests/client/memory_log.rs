@@ -155,7 +155,8 @@ impl MemoryLog {
         }
         let answer = {
             let mut log = self.records.lock().unwrap();
-            let (offset, count) = (log.len() as u64, records.len() as u32);
+            let offset = log.len() as u64;
+            let count = records.len() as u32;
             log.extend(records.into_iter().zip(offset..).map(|(record, offset)| Record { offset, ..record }));
             ProduceResponse { offset, count, ..Default::default() }
         };
@@ -182,7 +183,9 @@ impl MemoryLog {
         let answered = self.seen.answered.fetch_add(1, Ordering::Relaxed);
         let has_restarted = (1..=answered).contains(&self.seen.restarts_after.load(Ordering::Relaxed));
         if has_restarted && self.seen.loses_records.load(Ordering::Relaxed) {
-            log.iter_mut().for_each(|record| record.value = OTHER_HISTORY.into());
+            for record in log.iter_mut() {
+                record.value = OTHER_HISTORY.into();
+            }
         }
         let next = log.len() as u64;
         let found = log.get(from..).unwrap_or_default();

@@ -30,9 +30,11 @@ async fn with_topic(test: impl AsyncFnOnce(Cluster)) {
 async fn a_tail_reads_each_record_of_more_partitions_than_a_connection_has_streams() {
     with_topic(async |topic| {
         topic.create_topic(partitions(1100)).await.unwrap();
-        let (producer, mut tail) = (topic.producer(ProducerOptions::default()), topic.topic_tail(Start::Earliest));
+        let producer = topic.producer(ProducerOptions::default());
+        let mut tail = topic.topic_tail(Start::Earliest);
         for round in ["first", "second"] {
-            let (mut wanted, mut found) = (BTreeMap::<u32, Vec<_>>::new(), BTreeMap::<u32, Vec<_>>::new());
+            let mut wanted = BTreeMap::<u32, Vec<_>>::new();
+            let mut found = BTreeMap::<u32, Vec<_>>::new();
             for number in 0..400 {
                 let key = (number % 200).to_string();
                 let record = Record { key: Some(key.clone().into()), ..record(&format!("{round} {number}")) };
@@ -93,7 +95,8 @@ async fn a_tail_that_waits_for_a_time_drops_older_records_and_notices_a_trim() {
         let first = topic.partition(0);
         topic.produce(record("old")).await.unwrap();
         let start = Start::Time(i64::MAX);
-        let (mut one, mut all) = (first.tail(start), topic.topic_tail(start));
+        let mut one = first.tail(start);
+        let mut all = topic.topic_tail(start);
         for end in [2, 3] {
             first.produce(record("older than the start")).await.unwrap();
             while one.offset() != Some(end) || all.offset(0) != Some(end) {
@@ -118,7 +121,8 @@ async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
     with_topic(async |topic| {
         let producer = topic.producer(ProducerOptions::default());
         producer.send(record("old")).await.unwrap().await.unwrap();
-        let (mut one, mut all) = (topic.tail(Start::Earliest), topic.topic_tail(Start::Earliest));
+        let mut one = topic.tail(Start::Earliest);
+        let mut all = topic.topic_tail(Start::Earliest);
         assert_eq!(one.next().await.unwrap(), all.next().await.unwrap());
         topic.delete_topic().await.unwrap();
         topic.produce_batch(vec![record("new"); 3]).await.unwrap();
@@ -142,7 +146,9 @@ async fn the_order_of_the_log_decides_between_partitions_with_equal_append_times
         for number in [2, 0, 1, 0] {
             topic.partition(number).produce(record("a")).await.unwrap();
             let mut ends = topic.info().await.unwrap().partitions;
-            ends.iter_mut().for_each(|end| end.last_time_ms = 1);
+            for end in ends.iter_mut() {
+                end.last_time_ms = 1;
+            }
             assert_eq!(topic.newest_partition((0..).zip(ends)).await.unwrap().unwrap().0, number);
         }
     })
@@ -156,7 +162,8 @@ async fn a_partition_that_is_emptied_before_its_first_read_is_read_from_an_offse
         for number in 0..20 {
             topic.partition(number).produce(record("a")).await.unwrap();
         }
-        let (mut tail, last) = (topic.topic_tail(Start::Earliest), topic.partition(19));
+        let mut tail = topic.topic_tail(Start::Earliest);
+        let last = topic.partition(19);
         tail.next().await.unwrap();
         last.trim(1).await.unwrap();
         while tail.offset(19) != Some(1) {

@@ -9,11 +9,11 @@ use seedlog_trace::Context;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
-/// The place of a record in the log.
+/// The position of a record in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Delivered {
     pub offset: u64,
-    /// The log already had the record: an earlier try had succeeded, or an earlier run of this producer sent the
+    /// The log already had the record: an earlier attempt had succeeded, or an earlier run of this producer sent the
     /// record.
     pub repeated: bool,
     pub partition: u32,
@@ -29,7 +29,7 @@ pub struct Entry {
     pub record: Record,
     /// The partition that the caller chose.
     pub partition: Option<u32>,
-    /// The record takes at most so many bytes in a batch.
+    /// The record takes at most this many bytes in a batch.
     pub bytes: usize,
     pub deadline: Instant,
     /// The span of the call, if it has one.
@@ -60,7 +60,7 @@ pub struct Batch {
     pub is_sticky: bool,
     /// The batch was sent with its current epoch and sequence.
     pub was_sent: bool,
-    /// The log has not refused each of these tries.
+    /// At least one of these attempts was not refused by the log.
     pub maybe_written: bool,
 }
 
@@ -108,7 +108,8 @@ impl Results {
         self.settle(callers, |index| Ok(Delivered { offset: first_offset + index, repeated, partition, topic_id }));
     }
 
-    /// `last` is the error of the last try. It may be that of another record, and says nothing about earlier tries.
+    /// `last` is the error of the last attempt. It may be that of another record, and says nothing about earlier
+    /// attempts.
     pub fn failed(&mut self, callers: Vec<Caller>, last: &Error, maybe_written: bool) {
         let error = if maybe_written { Error::Unsettled { last: Box::new(last.clone()) } } else { not_written(last) };
         if !callers.is_empty() {

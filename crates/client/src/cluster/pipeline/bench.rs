@@ -1,4 +1,4 @@
-//! A pipeline for tests, which play the answers of the node.
+//! A pipeline for tests, which play the responses of the node.
 
 use super::*;
 use seedlog_runtime::clock;
@@ -38,13 +38,16 @@ impl Bench {
     }
 
     pub fn push(&mut self, letters: &str) {
-        letters.chars().for_each(|letter| self.push_with(&letter.to_string(), |_| {}));
+        for letter in letters.chars() {
+            self.push_with(&letter.to_string(), |_| {});
+        }
     }
 
     pub fn push_with(&mut self, value: &str, change: impl FnOnce(&mut Entry)) {
         let (settled, receiver) = oneshot::channel();
         let record = Record { value: value.to_owned().into(), ..Record::default() };
-        let (deadline, caller) = (self.now + self.pipeline.options.delivery_timeout, Caller { settled, memory: 1 });
+        let deadline = self.now + self.pipeline.options.delivery_timeout;
+        let caller = Caller { settled, memory: 1 };
         let mut entry = Entry { record, partition: None, bytes: 10, deadline, trace: None, caller };
         change(&mut entry);
         self.pipeline.push(entry).unwrap();

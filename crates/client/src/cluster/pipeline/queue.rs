@@ -16,17 +16,17 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub struct Queue {
     pub batches: VecDeque<Batch>,
-    /// The id, the epoch and the sequence of the first batch. `None`: the queue begins anew with the producer's id.
+    /// The id, the epoch and the sequence of the first batch. `None`: the queue starts over with the producer's id.
     pub position: Option<ProducerSequence>,
-    /// The id with which the queue must not begin anew: the log has forgotten it, or its epochs are used up.
+    /// The id with which the queue must not start over: the log has forgotten it, or its epochs are used up.
     pub spent_id: Option<u64>,
     /// The number of records before the first batch that are in the log.
     pub written: u64,
-    /// So many batches, from the first one on, were sent since the last [`Queue::rewind`].
+    /// How many batches, from the front, were sent since the last [`Queue::rewind`].
     pub sent: usize,
-    /// So many of these have an answer, and stay because the first one failed.
+    /// How many of these have a response, but stay queued because the first one failed.
     answered: usize,
-    /// Why the log refused the first batch, if another try cannot help.
+    /// Why the log refused the first batch, if another attempt cannot help.
     pub refusal: Option<Error>,
 }
 
@@ -35,29 +35,33 @@ impl Queue {
         Queue { position, ..Queue::default() }
     }
 
-    /// Takes the answer to the oldest unanswered batch. `was_first`: the log had all earlier batches when this one was
-    /// sent.
+    /// Takes the response to the oldest unanswered batch. `was_first`: the log had all earlier batches when this one
+    /// was sent.
     ///
     /// # Errors
-    /// The error of the answer, also if the answer does not fit the batch.
-    pub fn answer(
+    /// The error of the response, even if the response does not fit the batch.
+    pub fn handle_response(
         &mut self,
-        answer: Result<Produced, Error>,
+        response: Result<Produced, Error>,
         was_first: bool,
         results: &mut Results,
     ) -> Result<(), Error> {
         let batch = &mut self.batches[self.answered];
-        let answer = match answer {
+        let response = match response {
             Ok(produced) if produced.count != batch.count() => {
                 Err(Error::BadAnswer { what: "an answer for a different number of records" })
             }
-            answer => answer,
+            response => response,
         };
-        match &answer {
+
+        match &response {
             Ok(produced) if self.answered == 0 => {
                 self.sent -= 1;
-                results.written(self.pop_written().callers, *produced);
-                let (partition, offset) = (produced.partition, produced.first_offset + u64::from(produced.count) - 1);
+                let written = self.pop_written();
+                results.written(written.callers, *produced);
+
+                let partition = produced.partition;
+                let offset = produced.first_offset + u64::from(produced.count) - 1;
                 results.last_written = self.position.map(|after| LastWritten { partition, offset, after });
                 return Ok(());
             }
@@ -70,8 +74,9 @@ impl Queue {
             }
             _ => batch.maybe_written = true,
         }
+
         self.answered += 1;
-        answer.map(|_| ())
+        response.map(|_| ())
     }
 
     fn pop_written(&mut self) -> Batch {
@@ -81,10 +86,20 @@ impl Queue {
         batch
     }
 
-    /// No further answer comes. The next batch to send is the first one.
+    /// Makes the first batch the next one to send. No more responses may arrive.
     pub fn rewind(&mut self) {
-        self.batches.range_mut(self.answered..self.sent).for_each(|batch| batch.maybe_written = true);
-        (self.sent, self.answered) = (0, 0);
+        for unanswered in self.batches.range_mut(self.answered..self.sent) {
+            unanswered.maybe_written = true;
+        }
+        self.sent = 0;
+        self.answered = 0;
+    }
+
+    /// Stops adding records to the last batch.
+    pub fn close_last_batch(&mut self) {
+        if let Some(last) = self.batches.back_mut() {
+            last.is_closed = true;
+        }
     }
 
     /// Whether the log may have the first batch, now or later.
@@ -138,33 +153,48 @@ impl Queue {
     /// The log has the records before the sequence `expected` from an earlier run, in other batches. Their result is
     /// `error`.
     fn skip_to(&mut self, expected: u32, error: &Error, results: &mut Results) {
-        while let (Some(position), Some(first)) = (self.position, self.batches.front())
-            && let known @ 1.. = position.records_until(expected)
-        {
+        while let (Some(position), Some(first)) = (self.position, self.batches.front()) {
+            let known = position.records_until(expected);
+            if known == 0 {
+                break;
+            }
+
             if known < first.count() {
                 self.split_first(known as usize);
             }
-            results.settle(self.pop_written().callers, |_| Err(error.clone()));
+            let written = self.pop_written();
+            results.settle(written.callers, |_| Err(error.clone()));
         }
     }
 
     fn raise_epoch(&mut self) {
-        let position = self.position.filter(|position| position.epoch < ProducerSequence::EPOCH_MAX);
-        self.renumber(position.map(|position| ProducerSequence { epoch: position.epoch + 1, sequence: 0, ..position }));
+        let next_epoch = match self.position {
+            Some(position) if position.epoch < ProducerSequence::EPOCH_MAX => {
+                Some(ProducerSequence { epoch: position.epoch + 1, sequence: 0, ..position })
+            }
+            _ => None,
+        };
+        self.renumber(next_epoch);
     }
 
     /// Numbers the batches from `position` on, or with another id, and drops those for which no caller waits.
     pub fn renumber(&mut self, position: Option<ProducerSequence>) {
         assert!(!self.is_in_doubt(), "the log would append the first batch twice");
-        if let (Some(before), None) = (self.position, position) {
+        if position.is_none()
+            && let Some(before) = self.position
+        {
             self.spent_id = Some(before.id);
         }
+
         self.position = position;
         self.batches.retain(|batch| !batch.callers.is_empty());
-        self.batches.iter_mut().for_each(|batch| (batch.was_sent, batch.maybe_written) = (false, false));
+        for batch in &mut self.batches {
+            batch.was_sent = false;
+            batch.maybe_written = false;
+        }
     }
 
-    /// When the oldest batch fails that is not in flight.
+    /// The deadline of the oldest batch that is not in flight.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.batches.range(self.sent..).find(|batch| !batch.callers.is_empty()).map(|batch| batch.deadline)
     }
@@ -175,12 +205,15 @@ impl Queue {
         if !self.next_deadline().is_some_and(&is_due) {
             return;
         }
+
         if !self.is_in_doubt() && self.batches[0].was_sent {
             self.raise_epoch();
         }
-        for batch in
-            self.batches.range_mut(self.sent..).take_while(|batch| batch.callers.is_empty() || is_due(batch.deadline))
-        {
+
+        for batch in self.batches.range_mut(self.sent..) {
+            if !batch.callers.is_empty() && !is_due(batch.deadline) {
+                break;
+            }
             results.failed(std::mem::take(&mut batch.callers), last, batch.was_sent);
         }
         self.batches.retain(|batch| batch.was_sent || !batch.callers.is_empty());

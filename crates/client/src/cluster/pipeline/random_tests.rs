@@ -1,4 +1,4 @@
-//! Runs the pipeline against a model of the log, with lost answers, late requests, refusals and forgotten ids.
+//! Runs the pipeline against a model of the log, with lost responses, late requests, refusals and forgotten ids.
 
 use super::bench::*;
 use super::*;
@@ -18,7 +18,9 @@ impl Model {
     fn append(&mut self, request: &Request) -> Result<Produced, Error> {
         let number = |record: &Record| String::from_utf8_lossy(&record.value).parse().unwrap();
         let numbers: Vec<usize> = request.records.iter().map(number).collect();
-        let (at, count, partition) = (request.conditions.producer.unwrap(), numbers.len() as u32, request.partition);
+        let at = request.conditions.producer.unwrap();
+        let count = numbers.len() as u32;
+        let partition = request.partition;
         if numbers.iter().any(|number| number % 17 == 16) {
             return Err(TOO_LARGE);
         }
@@ -47,8 +49,11 @@ async fn no_record_is_written_twice_and_each_result_is_true() {
     let mut written = 0;
     for seed in 0..500 {
         let mut rng = <rand::rngs::SmallRng as rand::SeedableRng>::seed_from_u64(seed);
-        let (mut bench, mut model, mut id) = (Bench::new(options(), 2, ""), Model::default(), 1);
-        let (mut stream, mut late) = (VecDeque::new(), Vec::new());
+        let mut bench = Bench::new(options(), 2, "");
+        let mut model = Model::default();
+        let mut id = 1;
+        let mut stream = VecDeque::new();
+        let mut late = Vec::new();
         while bench.receivers.len() < 60 && bench.pipeline.ended().is_none() {
             match rng.random_range(0..100) {
                 0..20 => bench.push_with(&bench.receivers.len().to_string(), |_| {}),

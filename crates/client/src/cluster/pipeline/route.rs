@@ -12,6 +12,14 @@ use std::sync::Arc;
 /// The limit for a batch with several records, unless the node has a lower one.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 
+/// Where a record goes.
+enum Route {
+    /// The record must go to this partition.
+    Fixed(u32),
+    /// Any partition would do, and this one's batch is being filled.
+    Sticky(u32),
+}
+
 impl Pipeline {
     /// Queues a record. Returns whether the sending task may have new work.
     ///
@@ -21,14 +29,16 @@ impl Pipeline {
         if let Some(ended) = &self.ended {
             return Err(not_written(ended));
         }
+
         if self.is_empty() {
             self.due = entry.deadline;
         }
         self.results.unsettled += 1;
+
         if self.unrouted.is_empty()
-            && let Some((partition, is_sticky)) = self.choose(&entry)
+            && let Some(route) = self.choose(&entry)
         {
-            return Ok(self.add(partition, is_sticky, entry));
+            return Ok(self.add(route, entry));
         }
         self.unrouted.push_back(entry);
         Ok(true)
@@ -38,20 +48,24 @@ impl Pipeline {
     pub fn described(&mut self, name: &str, partitions: usize, batch_bytes_max: u64) {
         self.batch_bytes_max = batch_bytes_max.min(BATCH_BYTES_MAX) as usize;
         match &self.options.resume {
-            // Each run must choose the same partitions, also if the topic has grown.
-            Some(resume) => self.queues.extend(
-                resume.sequences[self.queues.len()..]
-                    .iter()
-                    .map(|&sequence| Queue::at(Some(ProducerSequence { id: resume.producer_id, epoch: 0, sequence }))),
-            ),
+            // Each run must choose the same partitions, even if the topic has grown.
+            Some(resume) => {
+                for &sequence in &resume.sequences[self.queues.len()..] {
+                    let position = ProducerSequence { id: resume.producer_id, epoch: 0, sequence };
+                    self.queues.push(Queue::at(Some(position)));
+                }
+            }
             None => self.queues.resize_with(partitions.max(self.queues.len()), Queue::default),
         }
+
         while let Some(entry) = self.unrouted.pop_front() {
-            if let Some((partition, is_sticky)) = self.choose(&entry) {
-                self.add(partition, is_sticky, entry);
+            if let Some(route) = self.choose(&entry) {
+                self.add(route, entry);
                 continue;
             }
-            let (name, partitions) = (name.to_owned(), self.queues.len() as u32);
+
+            let name = name.to_owned();
+            let partitions = self.queues.len() as u32;
             let error = Error::Server(match entry.partition {
                 Some(partition) => ApiError::UnknownPartition { name, partition, partitions },
                 None => ApiError::PartitionRequired { name, partitions },
@@ -64,28 +78,31 @@ impl Pipeline {
         self.unrouted.shrink_to_fit();
     }
 
-    /// The partition of the record, and whether any other one would be right, too.
-    fn choose(&mut self, entry: &Entry) -> Option<(u32, bool)> {
+    /// `None` if the record's partition is unknown, or if the caller must name one.
+    fn choose(&mut self, entry: &Entry) -> Option<Route> {
         let partitions = self.queues.len() as u32;
-        match (entry.partition, &entry.record.key) {
-            (Some(partition), _) => (partition < partitions).then_some((partition, false)),
-            _ if partitions == 1 => Some((0, false)),
-            _ if partitions == 0 || self.options.expected_offset.is_some() => None,
-            (None, Some(key)) => Some((partition_of_key(key, partitions), false)),
-            (None, None) if self.options.resume.is_some() => None,
-            (None, None) => {
-                self.sticky %= partitions;
-                if !self.fits(self.sticky, entry) {
-                    self.queues[self.sticky as usize]
-                        .batches
-                        .back_mut()
-                        .into_iter()
-                        .for_each(|last| last.is_closed = true);
-                    self.sticky = (self.sticky + 1) % partitions;
-                }
-                Some((self.sticky, true))
-            }
+        if let Some(partition) = entry.partition {
+            return (partition < partitions).then_some(Route::Fixed(partition));
         }
+        if partitions == 1 {
+            return Some(Route::Fixed(0));
+        }
+        if partitions == 0 || self.options.expected_offset.is_some() {
+            return None;
+        }
+        if let Some(key) = &entry.record.key {
+            return Some(Route::Fixed(partition_of_key(key, partitions)));
+        }
+        if self.options.resume.is_some() {
+            return None;
+        }
+
+        self.sticky %= partitions;
+        if !self.fits(self.sticky, entry) {
+            self.queues[self.sticky as usize].close_last_batch();
+            self.sticky = (self.sticky + 1) % partitions;
+        }
+        Some(Route::Sticky(self.sticky))
     }
 
     /// Whether the last batch of the partition takes the record. A request belongs to one span, so a record with a span
@@ -99,20 +116,22 @@ impl Pipeline {
         })
     }
 
-    /// Returns whether a batch has begun or is full.
-    fn add(&mut self, partition: u32, is_sticky: bool, entry: Entry) -> bool {
+    /// Returns whether the record has started a batch or filled one.
+    fn add(&mut self, route: Route, entry: Entry) -> bool {
+        let (Route::Fixed(partition) | Route::Sticky(partition)) = route;
         let begins = !self.fits(partition, &entry);
-        let batches = &mut self.queues[partition as usize].batches;
+        let queue = &mut self.queues[partition as usize];
         if begins {
-            batches.back_mut().into_iter().for_each(|last| last.is_closed = true);
-            batches.push_back(Batch::new(entry.deadline, entry.trace));
+            queue.close_last_batch();
+            queue.batches.push_back(Batch::new(entry.deadline, entry.trace));
             self.unsent.insert(partition);
         }
-        let batch = batches.back_mut().expect("the record fits, or has begun a batch");
+
+        let batch = queue.batches.back_mut().expect("the record fits, or has begun a batch");
         Arc::make_mut(&mut batch.records).push(entry.record);
         batch.callers.push(entry.caller);
         batch.bytes += entry.bytes;
-        batch.is_sticky |= is_sticky;
+        batch.is_sticky |= matches!(route, Route::Sticky(_));
         batch.is_closed = batch.callers.len() >= self.options.batch_records_max
             || batch.bytes >= self.batch_bytes_max
             || (begins && buggify!("short_batch"));
