@@ -1,8 +1,8 @@
-//! Accepts TCP connections, and leaves file descriptors for the log. A log that finds none for its next segment stops the
-//! node. The numbers are those of the process, as the limit of the operating system is.
+//! Accepts TCP connections, but leaves file descriptors for the log: the node stops if the log cannot open its next
+//! segment. Like the operating system's limit, the counts apply to the whole process.
 //!
 //! If too many connections are open, a new one replaces an old one, which `memory/account.rs` chooses.
-//! So no client can keep health checks or the other nodes away by holding connections.
+//! So no client can lock out health checks or other nodes by holding connections.
 
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;
@@ -20,10 +20,10 @@ use tokio::sync::Notify;
 pub const FIRST_REQUEST_DEADLINE: Duration = Duration::from_secs(30);
 /// The buffers of an idle connection.
 const CONNECTION_BYTES: usize = 96 << 10;
-/// Connections leave a quarter of the file descriptors, and so many more.
+/// Connections leave a quarter of the file descriptors free, plus this number.
 const FILES_KEPT: u64 = 24;
-/// The kernel takes no more bytes from the node while so many wait for the client. Its buffers count for the limit of
-/// a container, too.
+/// The kernel accepts no more bytes from the node while this many are unsent. Socket buffers count toward a container's
+/// memory limit.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// The pause after a failed accept. The cause, such as a lack of file descriptors, does not end at once.
@@ -46,7 +46,7 @@ pub struct ConnectionCounts {
     pub refused: u64,
     /// Closed because no request came.
     pub silent: u64,
-    /// How often the operating system had no connection to give, for example for lack of file descriptors.
+    /// How often `accept` failed, for example for lack of file descriptors.
     pub failed: u64,
     /// Closed because the client reset too many calls, or sent too many headers.
     pub flooding: u64,
@@ -55,10 +55,14 @@ pub struct ConnectionCounts {
 }
 
 pub fn connection_counts() -> ConnectionCounts {
-    let [refused, silent, failed, flooding] =
-        [&REFUSED, &SILENT, &FAILED, &FLOODING].map(|count| count.load(Ordering::Relaxed));
-    let open = OPEN.load(Ordering::Relaxed);
-    ConnectionCounts { open, refused, silent, failed, flooding, memory: accounts().evicted() }
+    ConnectionCounts {
+        open: OPEN.load(Ordering::Relaxed),
+        refused: REFUSED.load(Ordering::Relaxed),
+        silent: SILENT.load(Ordering::Relaxed),
+        failed: FAILED.load(Ordering::Relaxed),
+        flooding: FLOODING.load(Ordering::Relaxed),
+        memory: accounts().evicted(),
+    }
 }
 
 /// Counts a connection as open until it is dropped.
@@ -101,21 +105,24 @@ impl Drop for OpenConnection {
     }
 }
 
-/// Returns the next connection. Closes connections that are too many, and continues after errors.
+/// Returns the next connection. Closes connections over the limit, and continues after errors.
 pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
     loop {
         let files_max = open_files_max().unwrap_or(u64::MAX);
         let max = (files_max - files_max / 4).saturating_sub(FILES_KEPT).max(8);
+
         let ended = ENDED.notified();
         if OPEN.load(Ordering::Relaxed) > max {
-            REFUSED.fetch_add(accounts().limit_connections(max as usize), Ordering::Relaxed);
+            let closed = accounts().limit_connections(max as usize);
+            REFUSED.fetch_add(closed, Ordering::Relaxed);
             warn("too many", &format!("closed connections: the limit of {files_max} open files allows {max}"));
             ended.await;
             continue;
         }
+
         match listener.accept().await {
             Ok((socket, _)) => {
-                // Sends each small answer at once. If the option cannot be set, answers are slower.
+                // Sends each small response at once. If the option cannot be set, responses are slower.
                 let _ = socket.set_nodelay(true);
                 #[cfg(target_os = "linux")]
                 let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
@@ -140,7 +147,7 @@ pub(crate) fn warn(reason: &str, what: &str) {
 
 /// Limits the rate of warnings that clients can cause.
 pub(crate) struct Warnings {
-    /// The most lines in a minute. Clients choose some of the words of a reason.
+    /// The maximum number of lines per minute. A reason can contain text from the client.
     reasons_max: usize,
     last_by_reason: Mutex<BTreeMap<String, Instant>>,
 }

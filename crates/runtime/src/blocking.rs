@@ -37,7 +37,11 @@ impl BlockingThread {
     #[cfg(not(madsim))]
     pub fn start() -> BlockingThread {
         let (steps, queue) = std::sync::mpsc::channel::<Box<dyn FnOnce() + Send>>();
-        drop(tokio::task::spawn_blocking(move || queue.into_iter().for_each(|step| step())));
+        drop(tokio::task::spawn_blocking(move || {
+            for step in queue {
+                step();
+            }
+        }));
         BlockingThread { steps }
     }
 
@@ -55,6 +59,7 @@ impl BlockingThread {
             // The caller may have stopped waiting.
             let _ = sender.send(result);
         };
+
         let sent = self.steps.send(Box::new(step));
         match result.await {
             Ok(Ok(result)) if sent.is_ok() => result,

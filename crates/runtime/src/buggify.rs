@@ -5,7 +5,7 @@
 //! of each node draws from its own random stream, so a new point does not change the decisions of others.
 //!
 //! The code behind a point must be correct whenever it runs: a smaller batch, an earlier flush, a slower way to the
-//! same result. An error that the environment causes is a fault, and belongs into the simulation instead.
+//! same result. An error that the environment causes is a fault, and belongs in the simulation instead.
 
 /// A place in the product's code where rare behaviour can be forced.
 pub struct Point {

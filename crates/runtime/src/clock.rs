@@ -34,8 +34,7 @@ pub fn shown<T: TryInto<i64> + std::fmt::Display + Copy>(since_1970_ms: T) -> St
     time.map_or_else(|| format!("{since_1970_ms} ms"), |time| time.to_string())
 }
 
-/// What the wall clock showed at one moment. It gives the wall-clock times of instants in such a way that their
-/// differences stay right.
+/// A reading of the wall clock. It converts instants to wall-clock times, and preserves the intervals between them.
 #[derive(Debug, Clone, Copy)]
 pub struct WallClock {
     at: Instant,
@@ -169,7 +168,8 @@ mod tests {
 
     #[tokio::test]
     async fn instants_keep_their_distance_on_the_wall_clock() {
-        let (wall, now) = (WallClock::now(), now());
+        let wall = WallClock::now();
+        let now = now();
         assert_eq!(wall.nanos_at(now + MS) - wall.nanos_at(now - MS), 2_000_000);
         assert!(wall.nanos_at(now).abs_diff(wall_ms() * 1_000_000) < 60_000_000_000);
     }

@@ -17,10 +17,12 @@ pub async fn dial(uri: &Uri) -> io::Result<TcpStream> {
     let address = uri.authority().map_or("", |authority| authority.as_str());
     let found: Vec<SocketAddr> = match member_ips::of(address) {
         None => lookup_host(address).await?.collect(),
-        Some(ip) => look_up_briefly(address)
-            .await
-            .unwrap_or_else(|| vec![SocketAddr::new(ip, uri.port_u16().unwrap_or_default())]),
+        Some(ip) => {
+            let fallback = SocketAddr::new(ip, uri.port_u16().unwrap_or_default());
+            look_up_briefly(address).await.unwrap_or_else(|| vec![fallback])
+        }
     };
+
     let socket = TcpStream::connect(&found[..]).await?;
     socket.set_nodelay(true)?;
     Ok(socket)
@@ -33,14 +35,19 @@ async fn look_up_briefly(address: &str) -> Option<Vec<SocketAddr>> {
     if let Ok(numeric) = address.parse() {
         return Some(vec![numeric]);
     }
+
     let address = address.to_owned();
     if !RUNNING.lock().expect("no holder panics").insert(address.clone()) {
         return None;
     }
+
     let lookup = crate::spawn(async move {
         let found = crate::resolve(&address).await;
         RUNNING.lock().expect("no holder panics").remove(&address);
         found.ok()
     });
-    clock::timeout(LOOKUP_MAX, lookup).await.ok()?.ok()?
+    match clock::timeout(LOOKUP_MAX, lookup).await {
+        Ok(Ok(found)) => found,
+        Ok(Err(_)) | Err(_) => None,
+    }
 }

@@ -140,7 +140,9 @@ mod tests {
     #[test]
     fn a_value_is_in_the_first_bucket_that_is_large_enough() {
         let counts = Histogram::of_counts();
-        [0, 1, 2, 3, 10_000, 10_001].into_iter().for_each(|value| counts.count(value));
+        for value in [0, 1, 2, 3, 10_000, 10_001] {
+            counts.count(value);
+        }
         let now = counts.now();
         assert_eq!(filled(&now), [(1.0, 2), (2.0, 1), (5.0, 1), (10_000.0, 1), (f64::INFINITY, 1)]);
         assert_eq!((now.count(), now.sum), (6, 20_007.0));

@@ -4,7 +4,7 @@ use crate::blocking;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Runs blocking work with a permit. The work keeps the permit, because it goes on when the caller stops waiting.
+/// Runs blocking work with a permit. The work keeps the permit, because it continues when the caller stops waiting.
 pub async fn in_turn<R: Send + 'static>(turns: Arc<Semaphore>, work: impl FnOnce() -> R + Send + 'static) -> R {
     let turn = turns.acquire_owned().await.expect("it is never closed");
     blocking(move || {

@@ -9,10 +9,12 @@ static MEMBERS: RwLock<Vec<(String, IpAddr)>> = RwLock::new(Vec::new());
 
 /// Of several nodes with one gRPC address, [`of`] returns the first.
 pub fn set(members: impl Iterator<Item = (String, IpAddr)>) {
-    *MEMBERS.write().expect("no holder panics") = members.map(|(rpc_addr, ip)| (rpc_addr, ip.to_canonical())).collect();
+    let members = members.map(|(rpc_addr, ip)| (rpc_addr, ip.to_canonical())).collect();
+    *MEMBERS.write().expect("no holder panics") = members;
 }
 
 /// The IP address of the node with this gRPC address.
 pub fn of(rpc_addr: &str) -> Option<IpAddr> {
-    MEMBERS.read().expect("no holder panics").iter().find(|(known, _)| known == rpc_addr).map(|(_, ip)| *ip)
+    let members = MEMBERS.read().expect("no holder panics");
+    members.iter().find(|(known, _)| known == rpc_addr).map(|(_, ip)| *ip)
 }

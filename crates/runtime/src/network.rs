@@ -14,10 +14,12 @@ pub fn is_in_container() -> bool {
 }
 
 /// Whether `ip` belongs to another machine or container of an attached IPv4 network, and not to a gateway. A connection
-/// through a published port of a container does not come from a neighbour. Only Linux tells it.
+/// through a published port of a container does not come from a neighbour. Available only on Linux.
 #[cfg(all(target_os = "linux", not(madsim)))]
 pub fn is_neighbour(ip: IpAddr) -> bool {
-    let (IpAddr::V4(ip), Ok(routes)) = (ip.to_canonical(), procfs::net::route()) else { return false };
+    let IpAddr::V4(ip) = ip.to_canonical() else { return false };
+    let Ok(routes) = procfs::net::route() else { return false };
+
     let is_attached = routes.iter().any(|route| route.gateway.is_unspecified() && ip & route.mask == route.destination);
     let is_own = || std::net::UdpSocket::bind((ip, 0)).is_ok();
     is_attached && routes.iter().all(|route| route.gateway != ip) && !is_own()

@@ -1,4 +1,4 @@
-//! What the operating system knows about this process. Only Linux tells it.
+//! What the operating system knows about this process. Available only on Linux.
 
 /// The numbers that Prometheus' own client libraries show for each process.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -12,7 +12,7 @@ pub struct ProcessNumbers {
     pub started_s: f64,
 }
 
-/// Reads the numbers now. `None` if the operating system does not tell them.
+/// Reads the numbers now. `None` if the operating system does not report them.
 #[cfg(all(target_os = "linux", not(madsim)))]
 pub fn process_numbers() -> Option<ProcessNumbers> {
     use procfs::process::Process;

@@ -17,7 +17,7 @@ where
     tokio::spawn(future)
 }
 
-/// A future that goes on while its owner does not poll it, and ends when its owner drops it.
+/// A future that continues while its owner does not poll it, and ends when its owner drops it.
 pub struct Task<T>(JoinHandle<T>);
 
 impl<T: Send + 'static> Task<T> {

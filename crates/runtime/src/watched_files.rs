@@ -83,7 +83,8 @@ impl WatchedFiles {
     }
 
     async fn read(&self) -> Contents {
-        let (disk, paths) = (self.disk.clone(), self.paths.clone());
+        let disk = self.disk.clone();
+        let paths = self.paths.clone();
         crate::blocking(move || paths.iter().map(|path| read(&*disk, path)).collect()).await
     }
 }

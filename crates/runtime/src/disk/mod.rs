@@ -47,12 +47,15 @@ pub trait Disk: Send + Sync + 'static {
             removed => removed,
         }
     }
-    /// Copies the bytes of the file `from` to the new file `to`, on which later writes to `from` have no effect. The bytes
-    /// are durable when this returns, and the name is after [`Disk::sync_dir`].
+    /// Copies the bytes of the file `from` to the new file `to`, on which later writes to `from` have no effect. The
+    /// bytes are durable when this returns, and the name is after [`Disk::sync_dir`].
     fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         const CHUNK: usize = 1 << 20;
-        let (from, to) = (self.open(from, OpenMode::Read)?, self.open(to, OpenMode::CreateNew)?);
-        let (mut chunk, mut position) = (vec![0; CHUNK], 0);
+        let from = self.open(from, OpenMode::Read)?;
+        let to = self.open(to, OpenMode::CreateNew)?;
+        let mut chunk = vec![0; CHUNK];
+        let mut position = 0;
+
         loop {
             let length = from.read_at(&mut chunk, position)?;
             if length == 0 {
@@ -86,8 +89,8 @@ pub trait Disk: Send + Sync + 'static {
     /// Asks the operating system to drop its cached copy of the file, so that the next read sees what the medium has.
     /// Unsynced bytes stay. A failure has no effect, and the read reports a missing file.
     fn forget_cached(&self, _path: &Path) {}
-    /// Writes and syncs a byte that means nothing, to show that the disk works: a frozen or read-only file system still
-    /// reports its free space. Only [`ReservingDisk`] has a file for this. A full disk is no error.
+    /// Writes and syncs a dummy byte to check that the disk works: a frozen or read-only file system still
+    /// reports its free space. Only [`ReservingDisk`] has a file for this. A full disk is not an error.
     fn probe(&self) -> io::Result<()> {
         Ok(())
     }
@@ -102,7 +105,8 @@ pub trait File: Send + Sync + 'static {
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize>;
     /// As [`File::write_at`], for the bytes of all `parts` in their order. The real disk does not copy them together.
     fn write_parts_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<usize> {
-        self.write_at(&parts.iter().map(|part| &**part).collect::<Vec<_>>().concat(), position)
+        let parts: Vec<&[u8]> = parts.iter().map(|part| &**part).collect();
+        self.write_at(&parts.concat(), position)
     }
     /// fdatasync: when this returns `Ok`, the file's bytes and length are durable. After an error, unsynced data may
     /// never become durable, so do not retry.

@@ -43,7 +43,7 @@ pub fn raise_open_files_max() -> io::Result<u64> {
 }
 
 /// From now on, a write beyond the limit of the file size (`ulimit -f`) fails. Without this call, the operating system
-/// ends the process, which cannot say why.
+/// kills the process before it can log the reason.
 pub fn fail_too_long_files() {
     // SAFETY: ignoring a signal runs no code. The call fails only for invalid signals.
     unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
@@ -133,11 +133,13 @@ impl Disk for RealDisk {
         if dir.is_dir() {
             // A process may have died between creating the directory and syncing its parent. The directories above the
             // parent were synced earlier.
-            return parent.map_or(Ok(()), |parent| match self.sync_dir(parent) {
+            let Some(parent) = parent else { return Ok(()) };
+            return match self.sync_dir(parent) {
                 Err(error) if is_not_ours(&error) => Ok(()),
                 other => other,
-            });
+            };
         }
+
         let parent = parent.ok_or_else(|| named("create directory", dir, io::ErrorKind::InvalidInput.into()))?;
         self.create_dir_all(parent)?;
         match fs::create_dir(dir) {
@@ -204,14 +206,13 @@ impl Disk for RealDisk {
             }
             // SAFETY: the call succeeded, so `stat` is filled in.
             let stat = unsafe { stat.assume_init() };
+
             // The types differ between platforms, so on some of them the conversion does nothing.
-            #[allow(clippy::useless_conversion, clippy::unnecessary_cast)]
-            let (free_bytes, inodes, free_inodes) = (
-                (stat.f_bavail as u64).saturating_mul(stat.f_frsize as u64),
-                stat.f_files as u64,
-                stat.f_favail as u64,
-            );
-            Ok(usable_bytes(free_bytes, inodes, free_inodes))
+            #[allow(clippy::unnecessary_cast)]
+            {
+                let free_bytes = (stat.f_bavail as u64).saturating_mul(stat.f_frsize as u64);
+                Ok(usable_bytes(free_bytes, stat.f_files as u64, stat.f_favail as u64))
+            }
         };
         free().map_err(|error| named("free space of", dir, error))
     }

@@ -1,8 +1,8 @@
 //! [`ReservingDisk`]: a disk with space that no other program can take.
 //!
-//! The file `seedlog.reserve` holds this space. If an operation finds the disk full, the file shrinks step by step until the
-//! operation succeeds. So a node can start, vote and trim on a disk that is full to the last byte, or over its quota.
-//! The file also takes the writes of [`Disk::probe`]. The nodes of the simulation do not use this disk yet.
+//! The file `seedlog.reserve` holds this space. If an operation finds the disk full, the file shrinks step by step
+//! until the operation succeeds. So a node can start, vote and trim on a disk that is full to the last byte, or over
+//! its quota. The file also takes the writes of [`Disk::probe`]. The nodes of the simulation do not use this disk yet.
 
 use super::{Disk, File, Lock, Map, OpenMode};
 use std::io::{self, ErrorKind};
@@ -11,11 +11,12 @@ use std::sync::{Arc, Mutex};
 
 /// The node overwrites this file, so the name must differ from those of other programs.
 const FILE: &str = "seedlog.reserve";
-/// The file grows and shrinks by this much. The space passes through the file system, so a program that goes on writing
-/// takes what an operation leaves of a step, and sometimes a whole step.
+/// The file grows and shrinks by this much. The space passes through the file system, so a program that continues
+/// writing takes what an operation leaves of a step, and sometimes a whole step.
 const STEP_BYTES: u64 = 256 << 10;
 
-/// A disk whose free space includes the file `seedlog.reserve`. [`Disk::free_bytes`] creates the file and fills it up again.
+/// A disk whose free space includes the file `seedlog.reserve`. [`Disk::free_bytes`] creates the file and fills it up
+/// again.
 #[derive(Clone)]
 pub struct ReservingDisk {
     disk: Arc<dyn Disk>,
@@ -85,6 +86,7 @@ impl Disk for ReservingDisk {
         let mut is_whole = self.is_whole.lock().expect("no holder panics");
         let filled = if *is_whole { Ok(()) } else { self.fill() };
         *is_whole = filled.is_ok();
+
         let free = self.disk.free_bytes(dir)?;
         let held = || reserved_bytes(&*self.disk, self.path.parent().unwrap_or(dir));
         Ok(match filled {
@@ -113,8 +115,14 @@ impl Disk for ReservingDisk {
                 return Err(error);
             }
         }
-        *probed = probed.take().or_else(|| self.disk.open(&self.path, OpenMode::ReadWrite).ok());
-        match probed.as_ref().map_or(Ok(()), |file| file.write_all_at(&[0], 0).and_then(|()| file.sync_data())) {
+
+        if probed.is_none() {
+            *probed = self.disk.open(&self.path, OpenMode::ReadWrite).ok();
+        }
+        let Some(file) = &*probed else { return Ok(()) };
+
+        let written = file.write_all_at(&[0], 0).and_then(|()| file.sync_data());
+        match written {
             Err(error) if error.kind() == ErrorKind::StorageFull => Ok(()),
             done => done,
         }
@@ -208,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_takes_as_much_as_the_reserve_holds_and_the_reserve_grows_again() {
-        let (plain, dir) = (SimDisk::new(1), Path::new("/data"));
+        let plain = SimDisk::new(1);
+        let dir = Path::new("/data");
         plain.create_dir_all(dir).unwrap();
         plain.set_space_bytes(Some(8 * STEP_BYTES));
         let disk = ReservingDisk::new(Arc::new(plain.clone()), dir, 4 * STEP_BYTES);
@@ -227,7 +236,8 @@ mod tests {
 
     #[test]
     fn a_program_that_fills_the_disk_during_each_sync_does_not_get_the_reserve() {
-        let (plain, dir) = (SimDisk::new(1), Path::new("/data"));
+        let plain = SimDisk::new(1);
+        let dir = Path::new("/data");
         plain.create_dir_all(dir).unwrap();
         let disk = ReservingDisk::new(Arc::new(plain.clone()), dir, 4 * STEP_BYTES);
         disk.free_bytes(dir).unwrap();

@@ -14,9 +14,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
-/// Strangers are closed first while they have more than one part in so many. They keep this part, because each new
-/// connection and each health check is a stranger.
-const STRANGERS_PARTS: usize = 8;
+/// Unauthenticated connections are closed first while they use more than the limit divided by this number. They keep
+/// that share, because every new connection and every health check is unauthenticated.
+const UNAUTHENTICATED_DIVISOR: usize = 8;
 /// A closed connection frees its memory within this time.
 const CLOSING_MAX: Duration = Duration::from_millis(500);
 
@@ -26,11 +26,11 @@ const MEASURE_EVERY: Duration = Duration::from_millis(10);
 /// The kind of caller at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// The connection has made no call that needs a permission and has it.
+    /// No call on the connection has passed a permission check yet, even if the client has a valid certificate.
     Stranger,
     /// Another node. Raft limits its messages, so its connection is neither counted nor closed.
     Node,
-    /// Also a node that has made a call of a client on this connection.
+    /// A client, or a node that has made a client call on this connection.
     Client,
 }
 
@@ -38,7 +38,7 @@ pub enum Rank {
 pub fn accounts() -> &'static Accounts {
     static ALL: LazyLock<Accounts> = LazyLock::new(|| {
         #[cfg(not(madsim))]
-        if let Err(error) = std::thread::Builder::new().name("memory".into()).spawn(|| ALL.measure_for_ever()) {
+        if let Err(error) = std::thread::Builder::new().name("memory".into()).spawn(|| ALL.measure_forever()) {
             tracing::warn!("cannot start the thread that measures the memory: {error}");
         }
         Accounts { excess: Excess::new(Budget::current()), ..Accounts::new(Budget::current().charged_bytes()) }
@@ -71,7 +71,7 @@ struct Shared {
     connection: AtomicWaker,
     /// Has a permit for each read that may run.
     reads: Semaphore,
-    /// The bytes of answers that wait for the socket.
+    /// The bytes of responses that wait for the socket.
     unsent_bytes: AtomicUsize,
     sent: Notify,
 }
@@ -139,7 +139,7 @@ impl Accounts {
     /// threads of the runtime busy, so this work has a thread of its own.
     #[cfg(not(madsim))]
     #[allow(clippy::disallowed_methods, reason = "this thread runs no tasks")]
-    fn measure_for_ever(&self) {
+    fn measure_forever(&self) {
         loop {
             super::socket::measure_some();
             self.limit_bytes(self.bytes_max);
@@ -152,13 +152,16 @@ impl Accounts {
     fn limit_bytes(&self, charged: usize) {
         let excess = self.excess.after_charge(charged);
         // A few idle connections may hold much memory that no charge shows. Only closing them frees it.
-        let least = self.bytes_max / if self.excess.is_critical() { 32 } else { 4 };
+        let divisor = if self.excess.is_critical() { 32 } else { 4 };
+        let least = self.bytes_max / divisor;
         let mut max = self.bytes_max.saturating_sub(2 * excess).max(least);
+
         // However small the charges are, some connection takes memory. If the memory is only high, the connections
         // stay, because an operator needs one to delete what takes the memory.
         if self.excess.take_critical_growth() {
             max = max.min(self.bytes() / 2);
         }
+
         if self.bytes() > max {
             let evicted = self.evict(&mut lock(&self.open), max, State::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);
@@ -175,17 +178,29 @@ impl Accounts {
             let inactive_ms = (now - state.active.min(now)).as_millis().clamp(100, 2_000);
             (Reverse(cost(state) as u128 * inactive_ms), state.active)
         });
-        let of = |rank| all.iter().filter(move |(_, state)| state.rank == rank);
-        let (mut strangers, mut clients) = (of(Rank::Stranger), of(Rank::Client));
-        let mut total: usize = all.iter().map(|(_, state)| cost(state)).sum();
-        let mut of_strangers: usize = strangers.clone().map(|(_, state)| cost(state)).sum();
+
+        let with_rank = |rank| all.iter().filter(move |(_, state)| state.rank == rank);
+        let mut unauthenticated = with_rank(Rank::Stranger);
+        let mut clients = with_rank(Rank::Client);
+        let mut total_cost: usize = all.iter().map(|(_, state)| cost(state)).sum();
+        let mut unauthenticated_cost: usize = unauthenticated.clone().map(|(_, state)| cost(state)).sum();
+
         let mut evicted = 0;
-        while total > max - max / 32 {
-            let client = if of_strangers > max / STRANGERS_PARTS { None } else { clients.next() };
-            let Some((number, state)) = client.or_else(|| strangers.next()) else { break };
-            total -= cost(state);
-            of_strangers -= if client.is_none() { cost(state) } else { 0 };
-            evicted += u64::from(self.close(open, *number));
+        while total_cost > max - max / 32 {
+            let next = if unauthenticated_cost > max / UNAUTHENTICATED_DIVISOR {
+                unauthenticated.next()
+            } else {
+                clients.next().or_else(|| unauthenticated.next())
+            };
+            let Some((number, state)) = next else { break };
+
+            total_cost -= cost(state);
+            if state.rank == Rank::Stranger {
+                unauthenticated_cost -= cost(state);
+            }
+            if self.close(open, *number) {
+                evicted += 1;
+            }
         }
         evicted
     }
@@ -210,19 +225,20 @@ impl Accounts {
 }
 
 impl Account {
-    /// Counts `bytes` until the result is dropped. This may close connections, also this one.
+    /// Counts `bytes` until the result is dropped. This may close connections, including this one.
     pub fn charge(&self, bytes: usize) -> Charge {
         let mut charge = Charge { account: self.clone(), bytes: 0 };
         charge.set(bytes);
         charge
     }
 
-    /// Returns when the connection may read records for a further answer. While memory is scarce, a client must first
-    /// take its earlier answers. If the client takes none for a second, the read begins, and the node closes the
-    /// connection once the answers exceed the budget.
+    /// Returns when the connection may read records for a further response. While memory is scarce, a client must first
+    /// take its earlier responses. If the client takes none for a second, the read begins, and the node closes the
+    /// connection once the responses exceed the budget.
     pub async fn begin_read(&self) -> Option<SemaphorePermit<'_>> {
         let (all, shared) = self.0.as_ref()?;
         let permit = shared.reads.acquire().await.ok();
+
         loop {
             let sent = shared.sent.notified();
             let waits = all.bytes() > all.bytes_max / 4 && shared.unsent_bytes.load(Relaxed) > all.bytes_max / 16;
@@ -232,11 +248,11 @@ impl Account {
         }
     }
 
-    /// Notes that so many bytes of answers more, or fewer, wait for the socket.
+    /// Adjusts the number of response bytes that wait for the socket.
     pub fn add_unsent(&self, bytes: isize) {
-        if let Some((all, shared)) = &self.0
-            && shared.unsent_bytes.fetch_add(bytes as usize, Relaxed) > all.bytes_max / 16
-        {
+        let Some((all, shared)) = &self.0 else { return };
+        let before = shared.unsent_bytes.fetch_add(bytes as usize, Relaxed);
+        if before > all.bytes_max / 16 {
             shared.sent.notify_waiters();
         }
     }
@@ -262,7 +278,10 @@ impl Account {
     /// As [`Account::close`], to free memory.
     pub(super) fn evict(&self) {
         if let Some((all, shared)) = &self.0 {
-            all.evicted.fetch_add(all.close(&mut lock(&all.open), shared.number).into(), Relaxed);
+            let was_open = all.close(&mut lock(&all.open), shared.number);
+            if was_open {
+                all.evicted.fetch_add(1, Relaxed);
+            }
         }
     }
 
@@ -302,11 +321,14 @@ impl Account {
     }
 
     /// Runs the handler of a call. Once the connection must close, the handler takes no further step and the result is
-    /// `None`, because nothing would count its answer. A step that closes the connection frees its memory at once: the
-    /// next step of the task may come after those of hundreds of other connections.
+    /// `None`, because nothing would count its response. A step that closes the connection frees its memory at once:
+    /// the next step of the task may come after those of hundreds of other connections.
     pub async fn while_open<T>(&self, mut handler: impl Future<Output = T> + Unpin) -> Option<T> {
         poll_fn(|context| {
-            let step = if self.is_closed() { Poll::Pending } else { std::pin::Pin::new(&mut handler).poll(context) };
+            if self.is_closed() {
+                return Poll::Ready(None);
+            }
+            let step = std::pin::Pin::new(&mut handler).poll(context);
             if self.is_closed() { Poll::Ready(None) } else { step.map(Some) }
         })
         .await
@@ -343,13 +365,18 @@ impl Charge {
     /// Changes the number of bytes. See [`Account::charge`].
     pub fn set(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes);
-        let Some((all, shared)) = self.account.0.as_ref().filter(|_| bytes != before) else { return };
+        let Some((all, shared)) = &self.account.0 else { return };
+        if bytes == before {
+            return;
+        }
+
         all.change(shared, |state| {
             state.bytes = state.bytes + bytes - before;
             if bytes < before {
                 state.active = clock::now();
             }
         });
+
         if bytes > before {
             // Closing further connections would not help, because their memory is freed only later.
             if all.closing_bytes.load(Relaxed) > all.bytes_max / 2

@@ -1,4 +1,4 @@
-//! [`Answer`]: the body of an answer. Counts its bytes until the socket has taken them.
+//! [`Answer`]: the body of a response. Counts its bytes until the socket has taken them.
 
 use super::transport::FRAME_BYTES;
 use super::{Charge, count_head};
@@ -37,7 +37,7 @@ impl AsRef<[u8]> for Unsent {
 }
 
 impl<B: Body> Answer<B> {
-    /// `call` ends with the answer. tonic keeps a buffer as large as the largest message of a gRPC answer.
+    /// `call` ends with the response. tonic keeps a buffer as large as the largest message of a gRPC response.
     pub fn new(body: B, call: Charge, is_grpc: bool) -> Answer<B> {
         let waiting = call.account().charge(body.size_hint().lower() as usize);
         Answer { body: Some(body), call, buffer_bytes: is_grpc.then_some(0), waiting }
@@ -50,26 +50,35 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let Answer { body, call, buffer_bytes, waiting } = self.get_mut();
-        let open = body.as_mut().filter(|_| !call.account().is_closed());
-        let frame = open.map_or(Poll::Pending, |body| Pin::new(body).poll_frame(context));
-        // Further frames would not count. The connection drops this answer only after the steps of many other tasks.
+        let polled = match body {
+            Some(body) if !call.account().is_closed() => Pin::new(body).poll_frame(context),
+            _ => Poll::Pending,
+        };
+        // Further frames would not count. The connection drops this response only after the steps of many other tasks.
         if call.account().is_closed() {
             *body = None;
             return Poll::Pending;
         }
-        let mut frame = ready!(frame);
-        if let Some(trailers) = frame.as_mut().and_then(|frame| frame.as_mut().ok()?.trailers_mut()) {
+
+        let Some(mut frame) = ready!(polled).transpose()? else { return Poll::Ready(None) };
+        if let Some(trailers) = frame.trailers_mut() {
             count_head(trailers, call.account());
         }
-        let counted = |bytes: Bytes| {
+
+        let counted = frame.map_data(|bytes| {
             waiting.set(waiting.bytes().saturating_sub(bytes.len()));
-            if let Some(largest) = buffer_bytes.as_mut().filter(|largest| **largest < bytes.len()) {
-                call.set(call.bytes() + bytes.len() - std::mem::replace(largest, bytes.len()));
+            if let Some(largest) = buffer_bytes
+                && *largest < bytes.len()
+            {
+                call.set(call.bytes() + bytes.len() - *largest);
+                *largest = bytes.len();
             }
+
             call.account().add_unsent(bytes.len().cast_signed());
-            Bytes::from_owner(Unsent { charge: call.account().charge(FRAME_BYTES + bytes.len()), bytes })
-        };
-        Poll::Ready(frame.map(|frame| frame.map(|frame| frame.map_data(counted))))
+            let charge = call.account().charge(FRAME_BYTES + bytes.len());
+            Bytes::from_owner(Unsent { bytes, charge })
+        });
+        Poll::Ready(Some(Ok(counted)))
     }
 
     fn is_end_stream(&self) -> bool {

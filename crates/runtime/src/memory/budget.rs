@@ -43,7 +43,9 @@ impl Budget {
 
     /// `count` for each GiB of [`Budget::for_state`], and at least `count`.
     pub fn per_gib(self, count: usize) -> usize {
-        count.max((count as u64 * (self.for_state() / MIB) as u64 / 1024) as usize)
+        let mib = (self.for_state() / MIB) as u64;
+        let scaled = count as u64 * mib / 1024;
+        count.max(scaled as usize)
     }
 
     /// The limit for all charges together.
@@ -61,18 +63,18 @@ impl Budget {
         (self.0 / 16).min(32 * MIB)
     }
 
-    /// The size of the cache of the newest entries, and of that of decompressed batches.
+    /// The size of each of two caches: the newest entries, and decompressed batches.
     pub fn recent_bytes(self) -> usize {
         self.in_flight_bytes() / 2
     }
 
-    /// How many reads of clients use the disk at once. Each may load the largest batch. More than 16 would delay the
+    /// How many client reads use the disk at once. Each may load the largest batch. More than 16 would delay the
     /// writes on a slow disk.
     pub fn reads(self) -> usize {
         (self.0 / (64 * MIB)).min(16)
     }
 
-    /// The most bytes of records in the response to a fetch of a Kafka client, unless its first batch is larger.
+    /// The maximum record bytes in a Kafka fetch response, unless its first batch is larger.
     pub fn fetch_bytes(self) -> usize {
         (self.0 / 256).min(4 * MIB)
     }
@@ -107,10 +109,11 @@ pub fn available() -> u64 {
     use procfs::Current as _;
     let machine = procfs::Meminfo::current().map_or(4 << 30, |memory| memory.mem_total);
     let limit = container_limit().filter(|limit| *limit < machine);
-    limit.unwrap_or((machine / 4).max(256 << 20)) >> 20 << 20
+    let bytes = limit.unwrap_or((machine / 4).max(256 << 20));
+    bytes - bytes % MIB as u64
 }
 
-/// Only Linux tells the limit of a process.
+/// Only Linux reports the limit of a process.
 #[cfg(not(all(target_os = "linux", not(madsim))))]
 pub fn available() -> u64 {
     1 << 30
@@ -118,14 +121,16 @@ pub fn available() -> u64 {
 
 /// The memory limit of this process's container or service, in bytes.
 pub fn container_limit() -> Option<u64> {
-    cgroup_limit("/sys/fs/cgroup".as_ref(), &std::fs::read_to_string("/proc/self/cgroup").ok()?)
+    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    cgroup_limit("/sys/fs/cgroup".as_ref(), &groups)
 }
 
 /// The lowest memory limit of the control groups in `groups`, a text as in `/proc/self/cgroup`, and of their parents.
 /// A container sees its own group as `root`. Source: cgroups(7).
 fn cgroup_limit(root: &std::path::Path, groups: &str) -> Option<u64> {
     let limit_of = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+        let (_hierarchy, rest) = line.split_once(':')?;
+        let (controllers, group) = rest.split_once(":/")?;
         let (root, file) = match controllers {
             "" => (root.to_owned(), "memory.max"),
             "memory" => (root.join("memory"), "memory.limit_in_bytes"),

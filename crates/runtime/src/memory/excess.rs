@@ -1,7 +1,7 @@
-//! [`Excess`]: by how much the measured memory of the process is too close to its budget.
+//! [`Excess`]: how far the measured memory of the process is above the safe share of its budget.
 //!
-//! The process has more than its charges: their estimates are rough, closed connections free their memory later, and the
-//! allocator keeps freed small blocks, which are of no use for large buffers.
+//! The process has more than its charges: their estimates are rough, closed connections free their memory later, and
+//! the allocator keeps freed small blocks, which are of no use for large buffers.
 
 use super::Budget;
 use std::sync::Mutex;
@@ -33,7 +33,8 @@ impl Excess {
             && let Ok(mut least) = self.least.try_lock()
         {
             self.charged.store(0, Relaxed);
-            self.bytes.store(measure(budget, &mut least, process::bytes, process::return_free_pages), Relaxed);
+            let excess = measure(budget, &mut least, process::bytes, process::return_free_pages);
+            self.bytes.store(excess, Relaxed);
         }
         self.bytes.load(Relaxed)
     }
@@ -66,13 +67,19 @@ fn critical_bytes(budget: usize) -> usize {
 /// The memory beyond five eighths of the budget. The rest is for the pages of the program, the buffers of sockets, and
 /// what the threads take before the next measurement.
 fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_free_pages: impl Fn()) -> usize {
-    let (mut now, allowed) = (bytes(), budget / 8 * 5);
-    // This takes milliseconds, so it needs a growth since the last time. But free pages must never look critical.
-    if now > (budget / 3).max(*least + budget / 32).min(allowed + critical_bytes(budget)) {
+    let mut now = bytes();
+    let allowed = budget / 8 * 5;
+
+    // Returning pages takes milliseconds, so it is done only after some growth. But free pages must never look
+    // critical.
+    let grown = (budget / 3).max(*least + budget / 32);
+    let critical = allowed + critical_bytes(budget);
+    if now > grown.min(critical) {
         return_free_pages();
         now = bytes();
         *least = now;
     }
+
     *least = now.min(*least);
     now.saturating_sub(allowed)
 }

@@ -1,4 +1,4 @@
-//! Counts the headers and the trailers of an answer until the HTTP library has encoded them.
+//! Counts the headers and the trailers of a response until the HTTP library has encoded them.
 
 use super::{Account, Charge};
 use bytes::Bytes;

@@ -22,7 +22,7 @@ pub struct Request {
     grpc: Option<Messages>,
 }
 
-/// The reservation of a call's first large message. The call keeps it until its answer begins.
+/// The reservation of a call's first large message. The call keeps it until its response begins.
 pub type FirstReservation = OnceLock<Arc<Reservation>>;
 
 struct Messages {
@@ -58,9 +58,17 @@ impl Request {
         refuse: fn(NoMemory) -> Status,
         is_single: bool,
     ) -> Request {
-        let (framing, first, buffer) = (Framing::default(), Arc::downgrade(first), account.charge(0));
-        let (rest, waiting, reservation, last_byte) = (Bytes::new(), None, None, None);
-        self.grpc = Some(Messages { framing, rest, waiting, reservation, first, buffer, refuse, is_single, last_byte });
+        self.grpc = Some(Messages {
+            framing: Framing::default(),
+            rest: Bytes::new(),
+            waiting: None,
+            reservation: None,
+            first: Arc::downgrade(first),
+            buffer: account.charge(0),
+            refuse,
+            is_single,
+            last_byte: None,
+        });
         self
     }
 }
@@ -77,23 +85,27 @@ impl Body for Request {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Request { body, transport, is_behind, grpc } = self.get_mut();
-        if grpc.as_ref().is_some_and(|it| it.is_single && it.framing.has_passed_one && it.last_byte.is_none()) {
+        if grpc.as_ref().is_some_and(Messages::is_complete) {
             return Poll::Ready(None);
         }
+
         loop {
             if let Some(messages) = grpc
                 && let Some(part) = ready!(messages.poll_part(context))?
             {
                 return Poll::Ready(Some(Ok(Frame::data(part))));
             }
+
             let frame = Pin::new(&mut *body).poll_frame(context);
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
             transport.read(data.map(Bytes::len), *is_behind, data.is_some());
             *is_behind = data.is_some();
+
             match (&mut *grpc, data) {
                 (Some(messages), Some(data)) => messages.rest = data.clone(),
                 (Some(messages), None) if matches!(frame, Poll::Ready(None | Some(Ok(_)))) => {
-                    return messages.end().map_or(frame, |last| Poll::Ready(Some(Ok(Frame::data(last)))));
+                    let Some(last_byte) = messages.end() else { return frame };
+                    return Poll::Ready(Some(Ok(Frame::data(last_byte))));
                 }
                 _ => return frame,
             }
@@ -110,6 +122,11 @@ impl Body for Request {
 }
 
 impl Messages {
+    /// Whether the decoder has the whole message of a call that allows only one.
+    fn is_complete(&self) -> bool {
+        self.is_single && self.framing.has_passed_one && self.last_byte.is_none()
+    }
+
     /// The next bytes for the decoder. `None` if more must arrive first.
     fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         if self.last_byte.is_some() {
@@ -127,17 +144,24 @@ impl Messages {
             }
             self.reservation = Some(reservation);
         }
+
         if self.rest.is_empty() {
             // An empty part of a frame would keep the whole frame.
             self.rest = Bytes::new();
             return Poll::Ready(Ok(None));
         }
-        let mut part = self.rest.split_to(self.framing.advance(&self.rest));
+
+        let length = self.framing.advance(&self.rest);
+        let mut part = self.rest.split_to(length);
         if self.is_single && self.framing.has_passed_one {
-            self.last_byte = Some(part.split_off(part.len() - 1)[0]);
+            self.last_byte = Some(part[length - 1]);
+            part.truncate(length - 1);
         }
+
         let mut buffered = 2 * part.len();
-        if let Some(reservation) = self.reservation.as_ref().filter(|_| !self.framing.is_in_large()) {
+        if let Some(reservation) = &self.reservation
+            && !self.framing.is_in_large()
+        {
             if !self.is_single {
                 reservation.arrived();
             }
@@ -157,11 +181,13 @@ impl Messages {
     }
 
     fn poll_reserve(&mut self, context: &mut Context<'_>) -> Poll<Result<Reservation, Status>> {
-        let (account, bytes) = (self.buffer.account(), self.framing.length());
+        let account = self.buffer.account();
+        let bytes = self.framing.length();
         if account.rank() == Rank::Stranger {
             let what = format!("the message has {bytes} bytes, and this call allows fewer than {RESERVED_FROM_BYTES}");
             return Poll::Ready(Err(Status::invalid_argument(what)));
         }
+
         let waiting = match &mut self.waiting {
             Some(waiting) => waiting,
             None => match reservations().try_reserve(account, bytes) {
@@ -169,6 +195,7 @@ impl Messages {
                 None => self.waiting.insert(Task::spawn(reservations().reserve(account.clone(), bytes))),
             },
         };
+
         let reserved = ready!(Pin::new(waiting).poll(context));
         self.waiting = None;
         Poll::Ready(reserved.map_err(self.refuse))
@@ -201,17 +228,26 @@ impl Framing {
     /// Passes over `bytes`, but stops after the head and at the end of a large message, and at the end of the first
     /// message. Returns the passed length.
     fn advance(&mut self, bytes: &[u8]) -> usize {
-        let (before, mut at) = ((self.is_in_large(), self.has_passed_one), 0);
-        while at < bytes.len() && (self.is_in_large(), self.has_passed_one) == before {
+        let was_in_large = self.is_in_large();
+        let had_passed_one = self.has_passed_one;
+
+        let mut at = 0;
+        while at < bytes.len() && self.is_in_large() == was_in_large && self.has_passed_one == had_passed_one {
             if self.missing > 0 {
                 let passed = self.missing.min(bytes.len() - at);
-                (at, self.missing) = (at + passed, self.missing - passed);
+                at += passed;
+                self.missing -= passed;
             } else {
                 self.head[self.head_bytes] = bytes[at];
-                (at, self.head_bytes) = (at + 1, (self.head_bytes + 1) % HEAD_BYTES);
-                self.missing = if self.head_bytes == 0 { self.length() } else { 0 };
+                at += 1;
+                self.head_bytes = (self.head_bytes + 1) % HEAD_BYTES;
+                if self.head_bytes == 0 {
+                    self.missing = self.length();
+                }
             }
-            self.has_passed_one |= (self.missing, self.head_bytes) == (0, 0);
+            if self.missing == 0 && self.head_bytes == 0 {
+                self.has_passed_one = true;
+            }
         }
         at
     }

@@ -40,8 +40,13 @@ pub struct Reservations {
     queue: Semaphore,
     granted: AtomicU64,
     refused: AtomicU64,
-    /// The connection and the deadline of each reservation.
-    holders: Mutex<BTreeMap<u64, (Account, Instant)>>,
+    holders: Mutex<BTreeMap<u64, Holder>>,
+}
+
+/// The connection that holds a reservation.
+struct Holder {
+    account: Account,
+    deadline: Instant,
 }
 
 /// Frees the memory when it is dropped.
@@ -53,7 +58,8 @@ pub struct Reservation {
 
 impl Reservations {
     fn new(budget: Budget) -> Reservations {
-        let (free, queue) = (Semaphore::new(budget.reserved_bytes()), Semaphore::new(budget.charged_bytes() / 4));
+        let free = Semaphore::new(budget.reserved_bytes());
+        let queue = Semaphore::new(budget.charged_bytes() / 4);
         Reservations { budget, free, queue, granted: 0.into(), refused: 0.into(), holders: Mutex::default() }
     }
 
@@ -69,15 +75,17 @@ impl Reservations {
 
     /// Reserves the memory for a request of `bytes` bytes, if it is free and no other request waits.
     pub fn try_reserve(&'static self, account: &Account, bytes: usize) -> Option<Reservation> {
-        Some(self.grant(account, self.free.try_acquire_many(self.cost(bytes)).ok()?))
+        let permit = self.free.try_acquire_many(self.cost(bytes)).ok()?;
+        Some(self.grant(account, permit))
     }
 
-    /// Reserves the memory for a request of `bytes` bytes. Requests get it in their order.
+    /// Reserves the memory for a request of `bytes` bytes. Requests are served in order of arrival.
     ///
     /// # Errors
     /// After five seconds, or at once if too many requests wait.
     pub async fn reserve(&'static self, account: Account, bytes: usize) -> Result<Reservation, NoMemory> {
-        if let Ok(_place) = self.queue.try_acquire_many(bytes.min(self.budget.window_bytes()) as u32) {
+        let buffered_bytes = bytes.min(self.budget.window_bytes()) as u32;
+        if let Ok(_queued) = self.queue.try_acquire_many(buffered_bytes) {
             let mut acquired = pin!(self.free.acquire_many(self.cost(bytes)));
             for _ in 0..WAIT_SECONDS {
                 match clock::timeout(Duration::from_secs(1), &mut acquired).await {
@@ -86,6 +94,7 @@ impl Reservations {
                 }
             }
         }
+
         self.refused.fetch_add(1, Relaxed);
         Err(NoMemory { bytes, max: self.budget.reserved_bytes() })
     }
@@ -97,16 +106,21 @@ impl Reservations {
 
     fn grant(&'static self, account: &Account, bytes: SemaphorePermit<'static>) -> Reservation {
         let number = self.granted.fetch_add(1, Relaxed);
-        self.holders().insert(number, (account.clone(), clock::now() + ARRIVAL_MAX));
+        let holder = Holder { account: account.clone(), deadline: clock::now() + ARRIVAL_MAX };
+        self.holders().insert(number, holder);
         Reservation { all: self, number, _bytes: bytes }
     }
 
     fn evict_late(&self) {
         let now = clock::now();
-        self.holders().values().filter(|(_, deadline)| *deadline < now).for_each(|(account, _)| account.evict());
+        for holder in self.holders().values() {
+            if holder.deadline < now {
+                holder.account.evict();
+            }
+        }
     }
 
-    fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, Instant)>> {
+    fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, Holder>> {
         self.holders.lock().expect("no holder panics")
     }
 }
@@ -114,7 +128,9 @@ impl Reservations {
 impl Reservation {
     /// Notes that the whole request has arrived.
     pub fn arrived(&self) {
-        self.all.holders().entry(self.number).and_modify(|(_, deadline)| *deadline = clock::now() + USE_MAX);
+        if let Some(holder) = self.all.holders().get_mut(&self.number) {
+            holder.deadline = clock::now() + USE_MAX;
+        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Counts the kernel's buffers of each socket, because they count for the limit of a container. Linux lets a socket keep
-//! many MiB that the node has not read.
+//! Counts the kernel's buffers of each socket, because they count for the limit of a container. Linux lets a socket
+//! keep many MiB that the node has not read.
 
 use super::{Account, Budget, Charge};
 use std::collections::VecDeque;
@@ -35,8 +35,8 @@ impl SocketBuffers {
     }
 }
 
-/// Lets the client send only [`Budget::window_bytes`] ahead, as HTTP/2 does for a call. A client that waits for the node
-/// then has a small charge, and keeps its connection.
+/// Lets the client send only [`Budget::window_bytes`] ahead, as HTTP/2 does for a call. A client that waits for the
+/// node then has a small charge, and keeps its connection.
 pub fn limit_unread_bytes(socket: &TcpStream) {
     // Linux doubles the value. If the option cannot be set, the bytes still count.
     let _ = socket2::SockRef::from(socket).set_recv_buffer_size(Budget::current().window_bytes() / 2);
@@ -45,14 +45,21 @@ pub fn limit_unread_bytes(socket: &TcpStream) {
 /// Updates the charges of the next sockets.
 pub(super) fn measure_some() {
     let mut all = lock(&ALL);
-    let due: Vec<_> = std::iter::from_fn(|| all.pop_front()).filter_map(|it| it.upgrade()).take(MEASURED_MAX).collect();
+    let mut due = Vec::new();
+    while due.len() < MEASURED_MAX
+        && let Some(socket) = all.pop_front()
+    {
+        due.extend(socket.upgrade());
+    }
     all.extend(due.iter().map(Arc::downgrade));
     drop(all);
+
     for measured in due {
         let Measured { socket, last_bytes, charge } = &mut *lock(&measured);
         let bytes = buffer_bytes(*socket);
         // Bytes that the node reads at once get another charge, so only those of two measurements count.
-        charge.set(bytes.min(std::mem::replace(last_bytes, bytes)));
+        charge.set(bytes.min(*last_bytes));
+        *last_bytes = bytes;
     }
 }
 
@@ -69,7 +76,10 @@ fn buffer_bytes(socket: RawFd) -> usize {
     // SAFETY: the call writes at most `length` bytes. It changes no socket, so a descriptor that has just been closed
     // gives only a wrong number for a connection that ends.
     unsafe { libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_MEMINFO, numbers.as_mut_ptr().cast(), &mut length) };
-    [libc::SK_MEMINFO_RMEM_ALLOC, libc::SK_MEMINFO_WMEM_QUEUED].iter().map(|at| numbers[*at as usize] as usize).sum()
+
+    let unread = numbers[libc::SK_MEMINFO_RMEM_ALLOC as usize];
+    let unsent = numbers[libc::SK_MEMINFO_WMEM_QUEUED as usize];
+    unread as usize + unsent as usize
 }
 
 /// Only Linux has containers.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tonic::codegen::http::Request;
 
-/// The tasks of a call, and the first buffers of its request and its answer.
+/// The tasks of a call, and the first buffers of its request and its response.
 const CALL_BYTES: usize = 24 << 10;
 /// The bytes that the HTTP/2 library needs for each frame in its queues.
 pub(super) const FRAME_BYTES: usize = 512;
@@ -30,11 +30,11 @@ const STEP_BYTES: usize = 16 << 10;
 /// The memory of a call, without its messages.
 pub fn call_bytes<B>(request: &Request<B>) -> usize {
     let uri = request.uri();
-    let target =
-        uri.path_and_query().map_or(0, |it| it.as_str().len()) + uri.authority().map_or(0, |it| it.as_str().len());
+    let path = uri.path_and_query().map_or(0, |path| path.as_str().len());
+    let authority = uri.authority().map_or(0, |authority| authority.as_str().len());
     let headers: usize =
         request.headers().iter().map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len()).sum();
-    CALL_BYTES + 2 * (target + headers)
+    CALL_BYTES + 2 * (path + authority + headers)
 }
 
 /// Counts the bytes that the HTTP/2 library has queued for one connection. Clones share the count.
@@ -43,7 +43,7 @@ pub struct Transport(Arc<Mutex<Queued>>);
 
 #[derive(Default)]
 struct Queued {
-    /// Bytes from the socket that no call has read. Some are no part of a request, so the number returns to 0 whenever
+    /// Bytes from the socket that no call has read. Some are not part of a request, so the number returns to 0 whenever
     /// all calls have read everything.
     unread_bytes: usize,
     /// The frames among these bytes, and the most that there have ever been.
@@ -83,13 +83,18 @@ impl Transport {
 
     /// The task of a call runs, and counts its own memory from now on.
     pub fn call_began(&self) {
-        self.change(|queued| queued.waiting_bytes -= queued.waiting_calls.pop_front().map_or(0, |(_, bytes)| bytes));
+        self.change(|queued| {
+            if let Some((_, bytes)) = queued.waiting_calls.pop_front() {
+                queued.waiting_bytes -= bytes;
+            }
+        });
     }
 
     pub fn flushed(&self) {
         self.change(|queued| {
             if queued.calls_behind == 0 {
-                (queued.unread_bytes, queued.unread_frames) = (0, 0);
+                queued.unread_bytes = 0;
+                queued.unread_frames = 0;
             }
         });
     }
@@ -98,17 +103,21 @@ impl Transport {
     pub(super) fn read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
         self.change(|queued| {
             queued.calls_behind = queued.calls_behind + usize::from(is_behind) - usize::from(was_behind);
-            queued.unread_bytes = queued.unread_bytes.saturating_sub(frame.map_or(0, |bytes| FRAME_BYTES + bytes));
-            queued.unread_frames = queued.unread_frames.saturating_sub(frame.is_some().into());
+            if let Some(bytes) = frame {
+                queued.unread_bytes = queued.unread_bytes.saturating_sub(FRAME_BYTES + bytes);
+                queued.unread_frames = queued.unread_frames.saturating_sub(1);
+            }
         });
     }
 
     fn change(&self, change: impl FnOnce(&mut Queued)) {
         let mut queued = self.0.lock().expect("no holder panics");
         change(&mut queued);
+
         while let Some((_, bytes)) = queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_MAX) {
             queued.waiting_bytes -= bytes;
         }
+
         queued.unread_frames_most = queued.unread_frames_most.max(queued.unread_frames);
         let received_bytes = queued.unread_bytes.max(queued.unread_frames_most * KEPT_FRAME_BYTES);
         let bytes = received_bytes + queued.waiting_bytes;
@@ -131,19 +140,25 @@ impl Frames {
         const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
         loop {
             let skipped = self.skipped.min(bytes.len());
-            (bytes, self.skipped) = (&bytes[skipped..], self.skipped - skipped);
+            bytes = &bytes[skipped..];
+            self.skipped -= skipped;
+
             let (head, rest) = bytes.split_at(bytes.len().min(9 - self.head.len()));
             self.head.extend_from_slice(head);
             let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return };
-            self.skipped = match std::mem::replace(&mut self.has_begun, true) {
-                true => {
-                    let length = u32::from_be_bytes([0, a, b, c]) as usize;
-                    visit(kind, length);
-                    length
-                }
-                // HTTP/1 has no frames.
-                false => PREFACE.strip_prefix(&self.head[..]).map_or(usize::MAX, <[u8]>::len),
-            };
+
+            if self.has_begun {
+                let length = u32::from_be_bytes([0, a, b, c]) as usize;
+                visit(kind, length);
+                self.skipped = length;
+            } else {
+                self.has_begun = true;
+                self.skipped = match PREFACE.strip_prefix(&self.head[..]) {
+                    Some(rest_of_preface) => rest_of_preface.len(),
+                    // HTTP/1 has no frames.
+                    None => usize::MAX,
+                };
+            }
             bytes = rest;
             self.head.clear();
         }
@@ -161,7 +176,9 @@ mod tests {
         for step in 1..=bytes.len() {
             let mut frames = Frames::default();
             let mut found = Vec::new();
-            bytes.chunks(step).for_each(|part| frames.scan(part, |kind, length| found.push((kind, length))));
+            for part in bytes.chunks(step) {
+                frames.scan(part, |kind, length| found.push((kind, length)));
+            }
             assert_eq!(found, [(DATA, 1), (HEADERS, 1), (DATA, 1)]);
         }
     }
@@ -173,7 +190,9 @@ mod tests {
         transport.received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         for _ in 0..3 {
             transport.received(&[0, 0, 1, DATA, 0, 0, 0, 0, 1, 0].repeat(1024));
-            (0..1024).for_each(|_| transport.read(Some(1), false, false));
+            for _ in 0..1024 {
+                transport.read(Some(1), false, false);
+            }
             transport.flushed();
             assert_eq!(accounts.bytes(), 1024 * KEPT_FRAME_BYTES);
         }

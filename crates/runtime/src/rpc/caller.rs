@@ -1,4 +1,4 @@
-//! The caller of a gRPC or HTTP request, and the certificate that it showed.
+//! The caller of a gRPC or HTTP request, and the certificate that it presented.
 
 use crate::memory::{Account, Rank};
 use std::net::SocketAddr;
@@ -21,9 +21,9 @@ pub struct Caller {
 pub struct Identity {
     /// The certificate's SPIFFE id, or else its common name.
     pub subject: String,
-    /// Whether the CA of the clients has signed the certificate.
+    /// Whether the client CA has signed the certificate.
     pub is_client: bool,
-    /// Whether the CA of the nodes has signed the certificate.
+    /// Whether the peer CA has signed the certificate.
     pub is_node: bool,
 }
 

@@ -48,16 +48,19 @@ impl Dialer {
     pub fn channel(&self, address: &str) -> Result<Channel, BadAddress> {
         let named = endpoint(self.name.as_deref().unwrap_or(address))?;
         let endpoint = tuned(endpoint(address)?);
+
         #[cfg(not(madsim))]
         let endpoint = endpoint.origin(named.uri().clone());
         #[cfg(not(madsim))]
         if let Some(tls) = self.tls.clone() {
             let named = named.uri().clone();
             return Ok(endpoint.connect_with_connector_lazy(service_fn(move |uri| {
-                let (tls, named) = (tls.clone(), named.clone());
+                let tls = tls.clone();
+                let named = named.clone();
                 async move { crate::tls::connect(&tls, &uri, &named).await.map(TokioIo::new) }
             })));
         }
+
         drop(named);
         #[cfg(not(madsim))]
         let channel = endpoint.connect_with_connector_lazy(service_fn(|uri| async move {
@@ -76,15 +79,20 @@ impl Dialer {
         #[cfg(madsim)]
         let connected = stream::connect(address);
         #[cfg(not(madsim))]
-        let connected = async {
-            let uri = |address| endpoint(address).map(|it| it.uri().clone()).map_err(io::Error::other);
-            let (to, named) = (uri(address)?, uri(self.name.as_deref().unwrap_or(address))?);
-            Ok(match &self.tls {
-                Some(tls) => stream::split(crate::tls::connect(tls, &to, &named).await?),
-                None => stream::split(crate::dial::dial(&to).await?),
-            })
-        };
+        let connected = self.open_stream(address);
         crate::clock::timeout(CONNECT_MAX, connected).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    #[cfg(not(madsim))]
+    async fn open_stream(&self, address: &str) -> io::Result<(ByteReader, ByteWriter)> {
+        let to = endpoint(address).map_err(io::Error::other)?.uri().clone();
+        let name = self.name.as_deref().unwrap_or(address);
+        let named = endpoint(name).map_err(io::Error::other)?.uri().clone();
+
+        match &self.tls {
+            Some(tls) => crate::tls::connect(tls, &to, &named).await.map(stream::split),
+            None => crate::dial::dial(&to).await.map(stream::split),
+        }
     }
 
     pub fn has_tls(&self) -> bool {

@@ -1,7 +1,7 @@
-//! A socket that delays its writes until all other ready tasks have run, so that more answers fit into one packet.
+//! A socket that delays its writes until all other ready tasks have run, so that more responses fit into one packet.
 //!
-//! Answers come in bursts, since one sync completes all calls that waited for it. Each answer wakes the task of the
-//! connection. Without the delay, the first answer would be sent alone, with its own system call and packet.
+//! Responses come in bursts, since one sync completes all calls that waited for it. Each response wakes the task of the
+//! connection. Without the delay, the first response would be sent alone, with its own system call and packet.
 //!
 //! The socket also ends a connection that does not begin to speak HTTP/2 in time. Later, tonic's pings do this.
 
@@ -40,10 +40,12 @@ impl Gathering {
     }
 
     /// Returns `Pending` the first time, and puts this task at the end of the queue.
-    fn let_others_go_first(&mut self, context: &Context<'_>) -> Poll<()> {
-        if std::mem::replace(&mut self.waited, true) {
+    fn yield_once(&mut self, context: &Context<'_>) -> Poll<()> {
+        if self.waited {
             return Poll::Ready(());
         }
+
+        self.waited = true;
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -62,6 +64,7 @@ impl AsyncRead for Gathering {
         let gathering = self.get_mut();
         let before = into.filled().len();
         let read = Pin::new(&mut gathering.socket).poll_read(context, into);
+
         if gathering.awaited > 0 {
             gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);
             if read.is_pending() && gathering.deadline.as_mut().poll(context).is_ready() {
@@ -84,9 +87,9 @@ impl AsyncWrite for Gathering {
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let gathering = self.get_mut();
-        ready!(gathering.let_others_go_first(context));
+        ready!(gathering.yield_once(context));
         let written = Pin::new(&mut gathering.socket).poll_write_vectored(context, bytes);
-        if written.is_ready() && bytes.first().is_some_and(|first| says_calm_down(first)) {
+        if written.is_ready() && bytes.first().is_some_and(|first| has_enhance_your_calm(first)) {
             gathering.connection.was_flooding();
         }
         written
@@ -108,15 +111,16 @@ impl AsyncWrite for Gathering {
     }
 }
 
-/// Whether a write has the frame with which HTTP/2 closes the connection of a client that floods it: GOAWAY with the code
-/// ENHANCE_YOUR_CALM. tonic does not report this error. Larger writes have answers, and are not searched.
-fn says_calm_down(mut frames: &[u8]) -> bool {
+/// Whether a write has the frame with which HTTP/2 closes the connection of a client that floods it: GOAWAY with the
+/// code ENHANCE_YOUR_CALM. tonic does not report this error. Larger writes have responses, and are not searched.
+fn has_enhance_your_calm(mut frames: &[u8]) -> bool {
     const SEARCHED_BYTES_MAX: usize = 256;
     const GOAWAY: u8 = 7;
     const ENHANCE_YOUR_CALM: [u8; 4] = [0, 0, 0, 11];
     if frames.len() > SEARCHED_BYTES_MAX {
         return false;
     }
+
     while let [a, b, c, kind, _, _, _, _, _, rest @ ..] = frames {
         if *kind == GOAWAY && rest.get(4..8) == Some(&ENHANCE_YOUR_CALM) {
             return true;
@@ -162,10 +166,10 @@ mod tests {
         let frame = |kind, payload: &[u8]| [&[0, 0, payload.len() as u8, kind, 0, 0, 0, 0, 0], payload].concat();
         let goodbye = |code| frame(7, &[&[0, 0, 0, 9, 0, 0, 0, code], &b"too_many_resets"[..]].concat());
         let ping = frame(6, &[11; 8]);
-        assert!(says_calm_down(&goodbye(11)));
-        assert!(says_calm_down(&[&ping[..], &goodbye(11)].concat()));
+        assert!(has_enhance_your_calm(&goodbye(11)));
+        assert!(has_enhance_your_calm(&[&ping[..], &goodbye(11)].concat()));
         for other in [&goodbye(0)[..], &ping, &goodbye(11)[..12], &[0, 0, 1, 7], &[]] {
-            assert!(!says_calm_down(other), "{other:?}");
+            assert!(!has_enhance_your_calm(other), "{other:?}");
         }
     }
 

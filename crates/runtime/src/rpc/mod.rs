@@ -1,5 +1,5 @@
 //! Serves and dials gRPC, in production and in the simulation: a [`Listener`] serves [`Services`], [`channel`] dials,
-//! and [`wire`] passes a message through its encoding. The same port serves Kafka's protocol: see [`Kafka`].
+//! and [`wire`] passes a message through its encoding. The same port serves the Kafka protocol: see [`Kafka`].
 //!
 //! The simulation has its own serve loop. That of madsim-tonic waits for the first message of each connection before it
 //! accepts the next one, and continues a unary handler after its client has gone.
@@ -41,10 +41,10 @@ pub use wire::{MESSAGE_BYTES_MAX, node_message_bytes_max, node_wire, wire, wire_
 /// Serves a connection of a Kafka client to its end. An error of the kind `InvalidData` is logged.
 pub type Kafka = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;
 
-/// Returns the answer to calls of services that are not served.
+/// Returns the response to calls of services that are not served.
 pub type Refusal = Arc<dyn Fn() -> tonic::Status + Send + Sync>;
 
-/// Is told the path of each call whose request cannot be decoded, so that no handler sees the call. In the simulation,
+/// Receives the path of each call whose request cannot be decoded, and which no handler sees. In the simulation,
 /// the handlers decode the requests.
 pub type OnUndecodable = Arc<dyn Fn(&str) + Send + Sync>;
 

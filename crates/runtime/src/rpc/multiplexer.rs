@@ -1,4 +1,4 @@
-//! Tells the protocols on one port apart by the first byte of a connection, after TLS. Kafka's protocol begins with a
+//! Tells the protocols on one port apart by the first byte of a connection, after TLS. The Kafka protocol begins with a
 //! length of at most 100 MiB, and HTTP with a letter.
 
 use super::caller::Caller;
@@ -42,7 +42,7 @@ impl Multiplexer {
         Multiplexer { source, undecided: JoinSet::new() }
     }
 
-    /// Returns the next HTTP connection. Passes Kafka's connections to the result of `kafka`, or closes them.
+    /// Returns the next HTTP connection. Passes Kafka connections to the result of `kafka`, or closes them.
     pub async fn next(&mut self, kafka: impl Fn() -> Option<Kafka>) -> Gathering {
         loop {
             crate::select! {
@@ -71,7 +71,9 @@ impl Source {
                 (Socket::Right(Box::new(accepted.stream)), accepted.connection, Some(Arc::new(accepted.identity)))
             }
         };
-        let (address, host) = (tcp(&socket).peer_addr().ok(), server_name(&socket).map(Arc::from));
+
+        let address = tcp(&socket).peer_addr().ok();
+        let host = server_name(&socket).map(Arc::from);
         let caller = Caller { address, identity, host, account: connection.account().clone() };
         Accepted { socket, connection, caller }
     }
@@ -83,7 +85,14 @@ impl Accepted {
             () = self.caller.account.closed() => return None,
             first = clock::timeout(FIRST_REQUEST_DEADLINE, peek(&mut self.socket)) => first,
         };
-        Some((first.inspect_err(|_| self.connection.was_silent()).ok()??, self))
+        match first {
+            Ok(Some(byte)) => Some((byte, self)),
+            Ok(None) => None,
+            Err(_) => {
+                self.connection.was_silent();
+                None
+            }
+        }
     }
 
     async fn serve(self, kafka: Kafka) {
@@ -96,13 +105,17 @@ impl Accepted {
             let probes = socket2::TcpKeepalive::new().with_time(every).with_interval(every);
             let _ = socket2::SockRef::from(tcp(&socket)).set_tcp_keepalive(&probes);
         }
+
         let from = caller.address.map_or_else(|| "a client".to_owned(), |address| address.to_string());
         let (reader, writer) = stream::split(socket);
         let served = crate::select! {
             () = connection.account().closed() => return,
             served = connection.account().while_open(kafka(caller, reader, writer)) => served,
         };
-        if let Some(error) = served.and_then(Result::err).filter(|error| error.kind() == io::ErrorKind::InvalidData) {
+
+        if let Some(Err(error)) = served
+            && error.kind() == io::ErrorKind::InvalidData
+        {
             // Each fault has its own line, so that one persistent client does not hide the others.
             static WARNINGS: Warnings = Warnings::new(10);
             WARNINGS.warn(&error.to_string(), &format!("closed the Kafka connection of {from}: {error}"));

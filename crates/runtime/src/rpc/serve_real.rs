@@ -2,7 +2,7 @@
 
 use super::caller::{Caller, Guard};
 use super::multiplexer::Multiplexer;
-use super::undecodable::Blaming;
+use super::undecodable::DecodeErrors;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
 use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes, count_head};
 use crate::tls::ServerTls;
@@ -36,7 +36,7 @@ const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
 /// How many invalid streams a client may send before the server closes the connection. tonic's default has no limit.
 const INVALID_STREAMS_MAX: usize = 1024;
 
-/// Answers requests that are not gRPC.
+/// Handles requests that are not gRPC.
 pub type Http = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
 
 /// A bound port. Connections queue up until it is served.
@@ -71,13 +71,13 @@ impl Services {
         Services::default()
     }
 
-    /// Calls of other services get the answer of `refusal`. Without it they get UNIMPLEMENTED.
+    /// Calls of other services get the response of `refusal`. Without it they get UNIMPLEMENTED.
     #[must_use]
     pub fn refuse_others(self, refusal: Refusal) -> Services {
         Services { refusal: Some(refusal), ..self }
     }
 
-    /// Without `kafka`, the listener closes the connections of Kafka's clients.
+    /// Without `kafka`, the listener closes the connections of Kafka clients.
     #[must_use]
     pub fn with_kafka(self, kafka: Kafka) -> Services {
         Services { kafka: Some(kafka), ..self }
@@ -95,8 +95,8 @@ impl Services {
         Services { no_memory: Some(refuse), ..self }
     }
 
-    /// `has_one_request` tells by its path whether a method takes one message. The server decodes this message only at the
-    /// end of the request, and refuses a call with a second message.
+    /// `has_one_request` tells by its path whether a method takes one message. The server decodes this message only at
+    /// the end of the request, and refuses a call with a second message.
     #[must_use]
     pub fn with_single_requests(self, has_one_request: fn(&str) -> bool) -> Services {
         Services { has_one_request: Some(has_one_request), ..self }
@@ -121,15 +121,24 @@ impl Services {
         S::Future: Send + 'static,
     {
         self.names.insert(S::NAME);
-        let service = Blaming { service, on_undecodable: self.on_undecodable.clone() };
+        let service = DecodeErrors { service, on_undecodable: self.on_undecodable.clone() };
         Services { routes: self.routes.add_service(service), ..self }
     }
 
     /// Asks the guard. Without a guard, every caller is a client.
     fn admit(&self, path: &str, caller: &Caller) -> Result<Rank, Status> {
-        let rank = self.guard.as_ref().map_or(Ok(Rank::Client), |guard| guard(path, caller))?;
+        let rank = match &self.guard {
+            Some(guard) => guard(path, caller)?,
+            None => Rank::Client,
+        };
+
         let name = path.split('/').nth(1).unwrap_or_default();
-        self.refusal.as_ref().filter(|_| !self.names.contains(name)).map_or(Ok(rank), |refusal| Err(refusal()))
+        if let Some(refusal) = &self.refusal
+            && !self.names.contains(name)
+        {
+            return Err(refusal());
+        }
+        Ok(rank)
     }
 }
 
@@ -157,25 +166,27 @@ impl Service<Request<Body>> for Current {
         if account.is_closed() {
             return ready(Ok(closing())).boxed();
         }
-        let is_grpc = |content_type: &[u8]| content_type.starts_with(b"application/grpc");
-        let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|given| is_grpc(given.as_bytes()));
-        let (services, http) = (self.services.borrow(), self.http.as_ref().filter(|_| !is_grpc));
+
+        let is_grpc = is_grpc(&request);
+        let services = self.services.borrow();
+        let http = if is_grpc { None } else { self.http.as_ref() };
         let admitted = if http.is_some() { Ok(Rank::Stranger) } else { services.admit(request.uri().path(), &caller) };
         let rank = match admitted {
             Ok(Rank::Stranger) if account.rank() == Rank::Node => Rank::Client,
             Ok(rank) => rank,
             Err(refused) => {
-                let mut answer = refused.into_http();
-                count_head(answer.headers_mut(), &account);
-                return ready(Ok(answer)).boxed();
+                let mut response = refused.into_http();
+                count_head(response.headers_mut(), &account);
+                return ready(Ok(response)).boxed();
             }
         };
         account.promote(rank);
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
+
         let reservation = Arc::default();
         let counted = |body| memory::Request::new(body, transport.clone());
-        let answered = match http {
+        let handler = match http {
             Some(http) => http(request.map(counted).map(Body::new)).map(Ok).boxed(),
             None if rank == Rank::Node => return services.routes.clone().call(request).boxed(),
             None => {
@@ -185,14 +196,20 @@ impl Service<Request<Body>> for Current {
                 services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
             }
         };
+
         async move {
-            let Some(Ok(mut answer)) = account.while_open(answered).await else { return Ok(closing()) };
+            let Some(Ok(mut response)) = account.while_open(handler).await else { return Ok(closing()) };
             drop(reservation);
-            count_head(answer.headers_mut(), &account);
-            Ok(answer.map(|body| Body::new(Answer::new(body, call, is_grpc))))
+            count_head(response.headers_mut(), &account);
+            Ok(response.map(|body| Body::new(Answer::new(body, call, is_grpc))))
         }
         .boxed()
     }
+}
+
+fn is_grpc(request: &Request<Body>) -> bool {
+    let content_type = request.headers().get(CONTENT_TYPE);
+    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
 fn closing() -> Response<Body> {
@@ -205,13 +222,13 @@ impl Listener {
         Ok(Listener { local_addr: listener.local_addr()?, listener, tls: None, http: None })
     }
 
-    /// Clients must speak TLS and show a certificate.
+    /// Clients must speak TLS and present a certificate.
     #[must_use]
     pub fn with_tls(self, tls: Arc<ServerTls>) -> Listener {
         Listener { tls: Some(tls), ..self }
     }
 
-    /// `http` answers the requests that are not gRPC.
+    /// `http` handles the requests that are not gRPC.
     #[must_use]
     pub fn with_http(self, http: Http) -> Listener {
         Listener { http: Some(http), ..self }
@@ -239,11 +256,13 @@ impl Listener {
             shutdown.await;
             stopping.notify_one();
         };
+
         let incoming = (Multiplexer::new(self.listener, self.tls), services.clone());
         let next = async |(mut port, services): (Multiplexer, watch::Receiver<Services>)| {
             let accepted = port.next(|| services.borrow().kafka.clone()).await;
             Some((Ok::<_, io::Error>(accepted), (port, services)))
         };
+
         let window_bytes = Budget::current().window_bytes() as u32;
         let serve = Server::builder()
             .initial_stream_window_size(window_bytes)
@@ -256,13 +275,14 @@ impl Listener {
             .http2_keepalive_timeout(Some(KEEPALIVE_MAX))
             .accept_http1(self.http.is_some())
             .serve_with_incoming_shutdown(Current { services, http: self.http }, stream::unfold(incoming, next), stop);
-        let out_of_patience = async {
+
+        let drain_timeout = async {
             stopping.notified().await;
             clock::sleep(DRAIN_MAX).await;
         };
         crate::select! {
             served = serve => served.map_err(io::Error::other),
-            () = out_of_patience => {
+            () = drain_timeout => {
                 tracing::warn!(after = ?DRAIN_MAX, "calls that were still open at the shutdown were cut off");
                 Ok(())
             }

@@ -52,13 +52,13 @@ impl Services {
         Services::default()
     }
 
-    /// Calls of other services get the answer of `refusal`. Without it they get UNIMPLEMENTED.
+    /// Calls of other services get the response of `refusal`. Without it they get UNIMPLEMENTED.
     #[must_use]
     pub fn refuse_others(self, refusal: Refusal) -> Services {
         Services { refusal: Some(refusal), ..self }
     }
 
-    /// Without `kafka`, the listener closes the connections of Kafka's clients.
+    /// Without `kafka`, the listener closes the connections of Kafka clients.
     #[must_use]
     pub fn with_kafka(self, kafka: Kafka) -> Services {
         Services { kafka: Some(kafka), ..self }
@@ -119,7 +119,7 @@ impl Services {
         let answer = service.lock().expect("a generated server does not panic").call((path, request));
         Box::pin(async move {
             match answer.await {
-                // The generated server of madsim-tonic answers like this to an unknown method. In production it is
+                // The generated server of madsim-tonic responds like this to an unknown method. In production it is
                 // UNIMPLEMENTED:
                 Err(status) if status.code() == Code::InvalidArgument && status.message() == no_method => {
                     Err(Status::unimplemented(""))
@@ -231,7 +231,9 @@ impl Connection {
         let tx = self.tx.clone();
         let gone = async move { if late { std::future::pending().await } else { tx.closed().await } };
         let mut gone = std::pin::pin!(gone);
-        let (mut draining, mut cut) = (self.phase.clone(), self.phase.clone());
+
+        let mut draining = self.phase.clone();
+        let mut cut = self.phase.clone();
         let first = crate::select! {
             () = &mut gone => return,
             _ = draining.wait_for(|phase| *phase >= Phase::Draining) => return,
@@ -239,6 +241,7 @@ impl Connection {
         };
         // No message: the client only checked whether the port is open.
         let Ok(first) = first else { return };
+
         if first.is::<Opening>() {
             let Some(kafka) = self.services.borrow().kafka.clone() else { return };
             let (reader, writer) = split(self.tx.clone(), rx, Some((self.peer_addr, self.local_addr)));
@@ -248,19 +251,21 @@ impl Connection {
                 _ = kafka(sim::caller(self.peer_addr), reader, writer) => {}
             };
         }
+
         if self.tx.is_closed() {
-            // The message may have been under way for many seconds.
+            // The message may have been in transit for many seconds.
             if !sim::may_serve_late() {
                 return;
             }
             sim::count_served_late();
         }
+
         sim::dawdle(self.peer_addr, self.local_addr).await;
         let first = first.downcast::<(PathAndQuery, bool, Request<BoxMessage>)>().expect("a call of madsim-tonic's");
         crate::select! {
             () = &mut gone => {}
             _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
-            // An error means that the client went away during the answer. The box keeps this large future from being
+            // An error means that the client went away during the response. The box keeps this large future from being
             // copied with each future around it.
             _ = Box::pin(self.answer(*first, rx)) => {}
         }
@@ -275,8 +280,11 @@ impl Connection {
         if !sim::have(seen.call()) {
             return self.fail(&seen, Status::unimplemented(""), wants_stream).await;
         }
-        let (arriving, known) = (seen.clone(), seen.clone());
-        let (peer_addr, local_addr) = (self.peer_addr, self.local_addr);
+
+        let arriving = seen.clone();
+        let known = seen.clone();
+        let peer_addr = self.peer_addr;
+        let local_addr = self.local_addr;
         let again = Again { services: self.services.clone(), path: path.clone(), peer_addr };
         let request = request.map(|message| {
             if message.is::<()>() {
@@ -287,7 +295,9 @@ impl Connection {
                 };
                 let requests = messages(rx, tx).then(late).map(move |message| known.of_request(message?));
                 let arrives = move |message: &Result<BoxMessage, Status>| {
-                    again.take().into_iter().for_each(|again| again.perhaps(message));
+                    if let Some(again) = again.take() {
+                        again.perhaps(message);
+                    }
                     arriving.arrives(message);
                 };
                 return requests.inspect(arrives).boxed();
@@ -297,6 +307,7 @@ impl Connection {
             arriving.arrives(&message);
             stream::once(async { message }).boxed()
         });
+
         let answer = self.services.borrow().call(path, request);
         let answer = match deadline {
             None => answer.await,
@@ -305,6 +316,7 @@ impl Connection {
                 Err(_) => Err(Status::cancelled("Timeout expired")),
             },
         };
+
         match answer {
             Err(status) => self.fail(&seen, status, wants_stream).await,
             Ok(answer) => {
@@ -333,13 +345,14 @@ impl Connection {
 
     async fn fail(&self, seen: &Seen, status: Status, wants_stream: bool) -> io::Result<()> {
         seen.leaves(Err(&status));
-        match wants_stream {
-            true => self.send::<Result<Response<()>, Status>>(Err(status)).await,
-            false => self.send::<Result<Response<BoxMessage>, Status>>(Err(status)).await,
+        if wants_stream {
+            self.send::<Result<Response<()>, Status>>(Err(status)).await
+        } else {
+            self.send::<Result<Response<BoxMessage>, Status>>(Err(status)).await
         }
     }
 
-    /// Sends an answer. Around one that is no error, the simulation may crash the machine.
+    /// Sends a response. Around one that is not an error, the simulation may crash the machine.
     async fn answering<T: Send + Sync + 'static>(&self, seen: &Seen, is_ok: bool, message: T) -> io::Result<()> {
         if is_ok {
             sim::answering(seen.path.path(), Moment::Before).await;
@@ -365,7 +378,7 @@ struct Again {
 }
 
 impl Again {
-    /// If the simulation decides so, serves `message` a second time later, and drops the answer.
+    /// If the simulation decides so, serves `message` a second time later, and drops the response.
     fn perhaps(self, message: &Result<BoxMessage, Status>) {
         let twin = message.as_ref().ok().and_then(|message| sim::twin(&**message));
         let Some((message, late)) = twin else { return };

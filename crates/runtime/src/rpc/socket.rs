@@ -24,7 +24,10 @@ pub fn server_name(socket: &Socket) -> Option<&str> {
 pub async fn peek(socket: &mut Socket) -> Option<u8> {
     let mut first = [0];
     match socket {
-        Either::Left(plain) => (plain.peek(&mut first).await.ok()? > 0).then_some(first[0]),
+        Either::Left(plain) => {
+            let length = plain.peek(&mut first).await.ok()?;
+            (length > 0).then_some(first[0])
+        }
         Either::Right(tls) => tls.fill_buf().await.ok()?.first().copied(),
     }
 }

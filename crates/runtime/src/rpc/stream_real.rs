@@ -1,4 +1,4 @@
-//! A connection that carries plain bytes, in production. Kafka's protocol uses it.
+//! A connection that carries plain bytes, in production. The Kafka protocol uses it.
 
 use bytes::{BufMut as _, Bytes};
 use std::io;
@@ -6,10 +6,10 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter,
 };
 
-/// The direction from the other side.
+/// The receiving half of a connection.
 pub struct ByteReader(BufReader<Box<dyn AsyncRead + Send + Sync + Unpin>>);
 
-/// The direction to the other side.
+/// The sending half of a connection.
 pub struct ByteWriter(BufWriter<Box<dyn AsyncWrite + Send + Sync + Unpin>>);
 
 pub(super) fn split(socket: impl AsyncRead + AsyncWrite + Send + Sync + 'static) -> (ByteReader, ByteWriter) {

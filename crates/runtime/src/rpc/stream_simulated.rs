@@ -1,5 +1,5 @@
-//! A connection that carries plain bytes, in the simulation. It has the methods of `stream_real.rs`. The bytes travel as
-//! messages on the same kind of connection as a gRPC call, so the same faults apply.
+//! A connection that carries plain bytes, in the simulation. It has the methods of `stream_real.rs`. The bytes travel
+//! as messages on the same kind of connection as a gRPC call, so the same faults apply.
 
 use crate::sim;
 use bytes::{Bytes, BytesMut};

@@ -1,5 +1,5 @@
-//! Blames the client for messages that cannot be decoded. For tonic, invalid protobuf is an internal error, and a
-//! message that is too large is out of range, which in this API is about offsets.
+//! Reports undecodable messages as client errors. tonic reports invalid protobuf as INTERNAL, and an oversized message
+//! as OUT_OF_RANGE, which this API uses for offsets.
 
 use tonic::{Code, Status};
 
@@ -13,7 +13,7 @@ pub fn is_undecodable(status: &Status) -> bool {
 }
 
 #[cfg(not(madsim))]
-pub(super) use service::Blaming;
+pub(super) use service::DecodeErrors;
 
 #[cfg(not(madsim))]
 mod service {
@@ -29,15 +29,15 @@ mod service {
     use tonic::server::NamedService;
     use tonic::{Code, Status};
 
-    /// Answers INVALID_ARGUMENT if the generated server in it could not decode a request. In a stream of requests, the
+    /// Returns INVALID_ARGUMENT if the wrapped server could not decode a request. In a stream of requests, the
     /// handler sees the status itself.
     #[derive(Clone)]
-    pub struct Blaming<S> {
+    pub struct DecodeErrors<S> {
         pub service: S,
         pub on_undecodable: Option<OnUndecodable>,
     }
 
-    impl<S> Service<Request<Body>> for Blaming<S>
+    impl<S> Service<Request<Body>> for DecodeErrors<S>
     where
         S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
         S::Future: Send + 'static,
@@ -51,13 +51,14 @@ mod service {
         }
 
         fn call(&mut self, request: Request<Body>) -> Self::Future {
-            let (uri, on_undecodable) = (request.uri().clone(), self.on_undecodable.clone());
-            let answer = self.service.call(request);
+            let uri = request.uri().clone();
+            let on_undecodable = self.on_undecodable.clone();
+            let response = self.service.call(request);
             Box::pin(async move {
-                let answer = answer.await?;
-                // An answer that consists only of a status has it in its headers.
-                let status = Status::from_header_map(answer.headers()).filter(is_undecodable);
-                let Some(status) = status else { return Ok(answer) };
+                let response = response.await?;
+                // A response that consists only of a status has it in its headers.
+                let status = Status::from_header_map(response.headers()).filter(is_undecodable);
+                let Some(status) = status else { return Ok(response) };
                 if let Some(tell) = on_undecodable {
                     tell(uri.path());
                 }
@@ -66,7 +67,7 @@ mod service {
         }
     }
 
-    impl<S: NamedService> NamedService for Blaming<S> {
+    impl<S: NamedService> NamedService for DecodeErrors<S> {
         const NAME: &'static str = S::NAME;
     }
 }

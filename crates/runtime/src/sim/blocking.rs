@@ -10,7 +10,7 @@ use std::future::pending;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// How long a blocking step waits before it runs and before it answers. Each time is drawn anew.
+/// How long a blocking step waits before it runs and before it returns. Each time is drawn anew.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BlockingTimes {
     pub before: RangeInclusive<Duration>,
@@ -57,7 +57,7 @@ pub fn set_blocking(node: NodeId, times: BlockingTimes) {
 }
 
 /// Begins or ends a stall of the node's disk. Meanwhile, no step of a [`BlockingThread`](crate::BlockingThread) begins.
-/// Other steps go on, because a disk that finishes no sync still answers reads from memory.
+/// Other steps continue, because a disk that finishes no sync still serves reads from memory.
 pub fn set_stalled_disk(node: NodeId, is_stalled: bool) {
     with_node(node, |node| node.blocking.is_stalled = is_stalled);
 }
@@ -116,7 +116,7 @@ fn go_down_if_planned(node: NodeId, step: u64, moment: Moment) {
     }
 }
 
-/// A crashed machine answers no call. The kill drops this future.
+/// A crashed machine responds to no call. The kill drops this future.
 pub async fn park_if_halted(node: NodeId) {
     if with_node(node, |state| state.halted) {
         pending().await
@@ -143,7 +143,8 @@ mod tests {
         for _ in 0..2 {
             set_seed(7);
             set_blocking(plugin::node(), times.clone());
-            let (mut draws, start) = (Vec::new(), clock::now());
+            let mut draws = Vec::new();
+            let start = clock::now();
             for _ in 0..3 {
                 draws.push((draw(plugin::node(), times.before.clone()), draw(plugin::node(), times.after.clone())));
             }
@@ -157,7 +158,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stalled_disk_holds_back_only_the_threads_that_write() {
-        let (node, thread) = (plugin::node(), crate::BlockingThread::start());
+        let node = plugin::node();
+        let thread = crate::BlockingThread::start();
         set_stalled_disk(node, true);
         assert!(clock::timeout(SECOND, blocking(|| ())).await.is_ok());
         let mut write = Box::pin(thread.run(|| 7));
@@ -176,10 +178,11 @@ mod tests {
         assert_eq!(done.load(Ordering::Relaxed), 1);
     }
 
-    /// How many of three steps run, and how many answer, if the node crashes at `crash`.
+    /// How many of three steps run, and how many return, if the node crashes at `crash`.
     async fn run(crash: Option<(u64, Moment)>) -> (u32, u32) {
         let node = madsim::runtime::Handle::current().create_node().build();
-        let (happened, answered) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
+        let happened = Arc::new(AtomicU32::new(0));
+        let answered = Arc::new(AtomicU32::new(0));
         let down = Arc::new(AtomicU32::new(0));
         if let Some((step, moment)) = crash {
             let down = down.clone();
@@ -187,7 +190,8 @@ mod tests {
                 down.fetch_add(1, Ordering::Relaxed);
             });
         }
-        let (happens, answers) = (happened.clone(), answered.clone());
+        let happens = happened.clone();
+        let answers = answered.clone();
         node.spawn(async move {
             for _ in 0..3 {
                 let happens = happens.clone();

@@ -1,5 +1,5 @@
 //! Faults of calls between machines, besides those of the network: a call is served late or twice or travels on a slow
-//! link, a connection breaks, or a machine crashes around one of its answers.
+//! link, a connection breaks, or a machine crashes around one of its responses.
 
 use super::blocking::{Moment, park_if_halted};
 use super::sleep::sleep_world;
@@ -92,12 +92,14 @@ pub fn break_connections(one: IpAddr, other: Option<IpAddr>) -> usize {
         let open = world.calls.open.values().filter(|(client, server, _)| ends(*client, *server));
         open.map(|(_, _, broken)| broken.clone()).collect()
     });
-    broken.iter().for_each(|broken| broken.notify_one());
+    for broken in broken.iter() {
+        broken.notify_one();
+    }
     broken.len()
 }
 
-/// Crashes the node before or after its answer to one of these methods, after `skip` such answers. Only successful
-/// answers count. `then` tells the simulation, which kills the node. A later call replaces an earlier one.
+/// Crashes the node before or after its response to one of these methods, after `skip` such responses. Only successful
+/// responses count. `then` tells the simulation, which kills the node. A later call replaces an earlier one.
 pub fn crash_at_answer(
     node: NodeId,
     methods: &'static [&'static str],
@@ -221,7 +223,7 @@ pub async fn dawdle(from: SocketAddr, to: SocketAddr) {
     }
 }
 
-/// Called before and after each successful answer.
+/// Called before and after each successful response.
 pub async fn answering(path: &str, moment: Moment) {
     let node = plugin::node();
     go_down_if_planned(node, path, moment);

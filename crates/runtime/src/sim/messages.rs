@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use tonic::Status;
 
-/// A message of a call as the server sees it: an arriving request or a leaving answer.
+/// A message of a call as the server sees it: an arriving request or a leaving response.
 pub struct Message<'a> {
     /// `/package.Service/Method`.
     pub path: &'a str,

@@ -82,7 +82,8 @@ mod tests {
     async fn a_fast_node_wakes_early_and_a_slow_one_late() {
         for (rate, world_ms) in [(1.25, 800), (1.0, 1000), (0.8, 1250)] {
             set_skew(plugin::node(), Skew { rate, wall_offset_ms: 0 });
-            let (local, world) = (clock::now(), TimeHandle::current().elapsed());
+            let local = clock::now();
+            let world = TimeHandle::current().elapsed();
             clock::sleep(SECOND).await;
             assert!(about(local.elapsed(), SECOND), "{:?}", local.elapsed());
             let took = TimeHandle::current().elapsed() - world;
@@ -108,7 +109,8 @@ mod tests {
     #[tokio::test]
     async fn only_the_wall_clock_jumps() {
         let node = plugin::node();
-        let (wall, monotonic) = (clock::wall_ms(), clock::now());
+        let wall = clock::wall_ms();
+        let monotonic = clock::now();
         set_skew(node, Skew { rate: 1.0, wall_offset_ms: -3_600_000 });
         assert_eq!(clock::wall_ms(), wall - 3_600_000);
         assert_eq!(clock::now(), monotonic);

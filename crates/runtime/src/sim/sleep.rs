@@ -73,7 +73,8 @@ mod tests {
         let mut dropped = sleep_world(Duration::from_secs(1));
         assert!(poll_fn(|cx| Poll::Ready(Pin::new(&mut dropped).poll(cx))).await.is_pending());
         drop(dropped);
-        let (mut kept, mut polls) = (sleep_world(Duration::from_secs(2)), 0);
+        let mut kept = sleep_world(Duration::from_secs(2));
+        let mut polls = 0;
         poll_fn(|cx| {
             polls += 1;
             Pin::new(&mut kept).poll(cx)

@@ -67,7 +67,8 @@ mod tests {
         set_seed(seed);
         set_udp_duplication(probability);
         let any = "127.0.0.1:0".parse().unwrap();
-        let (one, two) = (Socket::bind(any).await.unwrap(), Socket::bind(any).await.unwrap());
+        let one = Socket::bind(any).await.unwrap();
+        let two = Socket::bind(any).await.unwrap();
         for _ in 0..200 {
             one.send_to(b"x", two.local_addr()).await.unwrap();
         }

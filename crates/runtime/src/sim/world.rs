@@ -99,7 +99,7 @@ pub fn rng_here(purpose: &str) -> ChaCha12Rng {
     keyed_rng(&["node".into(), number(node).into(), purpose.into(), nth.into()])
 }
 
-/// Crashes the node now: its blocking work never returns, and it answers no call. The caller must kill it next.
+/// Crashes the node now: its blocking work never returns, and it responds to no call. The caller must kill it next.
 pub fn halt(node: NodeId) {
     with_node(node, |node| node.halted = true);
 }
@@ -123,7 +123,8 @@ mod tests {
     #[tokio::test]
     async fn one_purpose_more_leaves_the_others_as_they_were() {
         set_seed(7);
-        let (election, jitter) = (rng("election").next_u64(), rng("jitter").next_u64());
+        let election = rng("election").next_u64();
+        let jitter = rng("jitter").next_u64();
         set_seed(7);
         rng("something new").next_u64();
         assert_eq!((rng("election").next_u64(), rng("jitter").next_u64()), (election, jitter));

@@ -1,4 +1,4 @@
-//! The client's side: which server it trusts, and which certificate it shows.
+//! The client's side: which server it trusts, and which certificate it presents.
 
 use super::expiry;
 use super::explain::{own_fault, to_client};
@@ -31,9 +31,9 @@ const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientFiles {
-    /// The CA of the servers.
+    /// The server CA.
     pub ca: PathBuf,
-    /// What the client shows. A server of seedlog refuses a client without it.
+    /// The client's certificate and key. A seedlog server refuses a client without them.
     pub own: Option<TlsFiles>,
 }
 
@@ -41,14 +41,25 @@ pub struct ClientFiles {
 pub type Accepts = Arc<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 
 /// The TLS settings of a client. Each new connection uses the current content of the files. If that is unusable, for
-/// example because only one of two files is replaced yet, the connection uses the content from before.
+/// example because only one of two files is replaced yet, the connection uses the previous content.
 pub struct ClientTls {
     files: ClientFiles,
     accepts: Option<Accepts>,
-    current: Mutex<(Contents, Arc<ClientConfig>)>,
+    current: Mutex<Loaded>,
     /// One thread at a time reads the files. The value says why the last read was rejected.
     reading: Arc<tokio::sync::Mutex<Option<String>>>,
 }
+
+/// The contents of the files, and the configuration that was built from them.
+struct Loaded {
+    contents: Contents,
+    config: Arc<ClientConfig>,
+}
+
+/// The positions of the files in [`Contents`].
+const CA: usize = 0;
+const CERT: usize = 1;
+const KEY: usize = 2;
 
 impl ClientTls {
     /// # Errors
@@ -56,7 +67,8 @@ impl ClientTls {
     pub fn load(files: ClientFiles) -> Result<ClientTls, BadTlsFile> {
         let contents = files.read()?;
         let config = files.config(&contents)?;
-        Ok(ClientTls { files, accepts: None, current: Mutex::new((contents, config)), reading: Arc::default() })
+        let current = Mutex::new(Loaded { contents, config });
+        Ok(ClientTls { files, accepts: None, current, reading: Arc::default() })
     }
 
     /// Only connects to servers that `accepts` accepts.
@@ -70,6 +82,7 @@ impl ClientTls {
     pub fn followed(self) -> Arc<ClientTls> {
         let tls = Arc::new(self);
         let followed = Arc::downgrade(&tls);
+
         drop(crate::spawn(async move {
             while let Some(tls) = followed.upgrade() {
                 tls.current().await;
@@ -83,55 +96,67 @@ impl ClientTls {
     fn check(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let Some(accepts) = &self.accepts else { return Ok(()) };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let accepted =
-            chain.first().map_or_else(|| Err("the server has no certificate".to_owned()), |own| accepts(own));
+        let accepted = match chain.first() {
+            Some(leaf) => accepts(leaf),
+            None => Err("the server has no certificate".to_owned()),
+        };
         accepted.map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
     }
 
     async fn current(self: &Arc<Self>) -> Arc<ClientConfig> {
-        let reloaded = async {
-            let (tls, mut rejected) = (self.clone(), self.reading.clone().lock_owned().await);
-            crate::blocking(move || {
-                let why = tls.reload().err().map(|error| error.to_string());
-                if let Some(why) = why.as_ref().filter(|_| why != *rejected) {
-                    expiry::count_rejected();
-                    tracing::warn!("new connections use the certificates from before: {why}");
-                }
-                *rejected = why;
-            })
-            .await;
-        };
-        _ = clock::timeout(READ_MAX, reloaded).await;
-        self.current.lock().expect("no holder panics").1.clone()
+        _ = clock::timeout(READ_MAX, self.clone().reload_or_warn()).await;
+        self.current.lock().expect("no holder panics").config.clone()
+    }
+
+    /// Warns only when the reason for rejecting the files changes.
+    async fn reload_or_warn(self: Arc<Self>) {
+        let mut last_rejection = self.reading.clone().lock_owned().await;
+        crate::blocking(move || {
+            let rejection = self.reload().err().map(|error| error.to_string());
+            if let Some(why) = &rejection
+                && rejection != *last_rejection
+            {
+                expiry::count_rejected();
+                tracing::warn!("new connections use the certificates from before: {why}");
+            }
+            *last_rejection = rejection;
+        })
+        .await;
     }
 
     fn reload(&self) -> Result<(), BadTlsFile> {
         let contents = self.files.read()?;
         let mut current = self.current.lock().expect("no holder panics");
-        if contents != current.0 {
-            self.may_replace(&current.0, &contents)?;
+        if contents != current.contents {
+            self.may_replace(&current.contents, &contents)?;
             let config = self.files.config(&contents)?;
-            *current = (contents, config);
+            *current = Loaded { contents, config };
         }
         Ok(())
     }
 
-    /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not say
-    /// when it expired.
+    /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not
+    /// say when it expired.
     fn own_fault(&self) -> Option<CertificateError> {
-        self.fault_in(&self.current.lock().expect("no holder panics").0)
+        self.fault_in(&self.current.lock().expect("no holder panics").contents)
     }
 
-    /// Refuses a new certificate or CA of a node if its peers would refuse the node, while they accept it now. Only a node
-    /// knows which CA its servers trust: its own.
+    /// Refuses a new certificate or CA of a node if its peers would refuse the node, while they accept it now. Only a
+    /// node knows which CA its servers trust: its own.
     fn may_replace(&self, old: &Contents, new: &Contents) -> Result<(), BadTlsFile> {
-        let (Some(own), Some(accepts)) = (&self.files.own, &self.accepts) else { return Ok(()) };
+        let Some(own) = &self.files.own else { return Ok(()) };
+        let Some(accepts) = &self.accepts else { return Ok(()) };
+
         let why_refused = |contents: &Contents| match self.fault_in(contents) {
             Some(fault) => Some(format!("the certificate {}", super::explain::of_certificate(&fault, "clients"))),
-            None => accepts(&files::certificates(&own.cert, &contents[1]).ok()?[0]).err(),
+            None => {
+                let chain = files::certificates(&own.cert, &contents[CERT]).ok()?;
+                accepts(&chain[0]).err()
+            }
         };
+
         match (why_refused(old), why_refused(new)) {
-            (None, Some(_)) if old[1] == new[1] => Err(files::other_ca(&self.files.ca, own)),
+            (None, Some(_)) if old[CERT] == new[CERT] => Err(files::other_ca(&self.files.ca, own)),
             (None, Some(why)) => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
             _ => Ok(()),
         }
@@ -139,8 +164,9 @@ impl ClientTls {
 
     fn fault_in(&self, contents: &Contents) -> Option<CertificateError> {
         let own = self.files.own.as_ref()?;
-        let chain = own.pair(&contents[1], &contents[2]).ok()?.chain;
-        own_fault(&chain, files::roots(&self.files.ca, &contents[0]).ok()?)
+        let chain = own.pair(&contents[CERT], &contents[KEY]).ok()?.chain;
+        let roots = files::roots(&self.files.ca, &contents[CA]).ok()?;
+        own_fault(&chain, roots)
     }
 }
 
@@ -156,6 +182,7 @@ impl ClientFiles {
     fn read(&self) -> Result<Contents, BadTlsFile> {
         let own = self.own.iter().flat_map(|own| [&*own.cert, &*own.key]);
         let paths: Vec<_> = std::iter::once(&*self.ca).chain(own).collect();
+
         let mut last = files::read(&paths)?;
         loop {
             let again = files::read(&paths)?;
@@ -168,17 +195,21 @@ impl ClientFiles {
 
     fn config(&self, contents: &Contents) -> Result<Arc<ClientConfig>, BadTlsFile> {
         let unusable = |error: rustls::Error| BadTlsFile::Unusable { path: self.ca.clone(), why: error.to_string() };
-        let builder =
-            ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13]);
-        let builder = builder.map_err(unusable)?.with_root_certificates(files::roots(&self.ca, &contents[0])?);
+        let roots = files::roots(&self.ca, &contents[CA])?;
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .map_err(unusable)?
+            .with_root_certificates(roots);
+
         let mut config = match &self.own {
             None => builder.with_no_client_auth(),
             Some(own) => {
-                let pair = own.pair(&contents[1], &contents[2])?;
+                let pair = own.pair(&contents[CERT], &contents[KEY])?;
                 expiry::note("peer", &pair.chain);
                 builder.with_client_auth_cert(pair.chain, pair.key).map_err(|error| own.unusable(&error))?
             }
         };
+
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
@@ -189,16 +220,21 @@ pub async fn connect(tls: &Arc<ClientTls>, uri: &Uri, named: &Uri) -> io::Result
     let host = &named.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
     let socket = crate::dial::dial(uri).await?;
+
     let explained = |error: io::Error| io::Error::new(error.kind(), to_client(&error, host, || tls.own_fault()));
-    let stream = TlsConnector::from(tls.current().await).connect(name, socket).await.map_err(explained)?;
+    let connector = TlsConnector::from(tls.current().await);
+    let stream = connector.connect(name, socket).await.map_err(explained)?;
     tls.check(&stream)?;
+
     let mut connection = Explained { stream, host: host.clone(), first: None };
-    // A server that takes longer is asked all the same.
-    clock::timeout(VERDICT_MAX, connection.verdict()).await.unwrap_or(Ok(())).map_err(explained)?;
+    // If the server takes longer, the connection is used anyway.
+    if let Ok(verdict) = clock::timeout(VERDICT_MAX, connection.verdict()).await {
+        verdict.map_err(explained)?;
+    }
     Ok(connection)
 }
 
-/// A connection whose errors say in words what is wrong.
+/// A connection that turns TLS errors into readable messages.
 pub struct Explained {
     stream: TlsStream<TcpStream>,
     host: String,

@@ -10,9 +10,43 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer as _;
 
 static EXPIRIES: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
-/// The Unix time from which the server's certificate is valid, and its fault that no time corrects.
-static SERVER: Mutex<(i64, Option<&str>)> = Mutex::new((0, None));
+static SERVER: Mutex<Validity> = Mutex::new(Validity { not_before: 0, permanent_fault: None });
 static REJECTED: AtomicU64 = AtomicU64::new(0);
+
+/// What decides whether a server's certificate chain is usable, apart from its expiry.
+#[derive(Default)]
+struct Validity {
+    /// The Unix time from which the whole chain is valid.
+    not_before: i64,
+    permanent_fault: Option<&'static str>,
+}
+
+impl Validity {
+    fn of(chain: &[CertificateDer<'_>]) -> Validity {
+        let Some(leaf) = chain.first().and_then(parsed) else { return Validity::default() };
+
+        let is_for_servers = leaf.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
+        let permanent_fault = if !is_for_servers {
+            Some("is not for servers")
+        } else if leaf.is_ca() {
+            Some("is that of a CA")
+        } else if hosts_of(chain).is_empty() {
+            Some("names no host")
+        } else {
+            None
+        };
+
+        let starts = chain.iter().filter_map(parsed).map(|certificate| certificate.validity().not_before.timestamp());
+        Validity { not_before: starts.max().unwrap_or_default(), permanent_fault }
+    }
+
+    fn fault_at(&self, now: i64) -> Option<&'static str> {
+        match self.permanent_fault {
+            None if self.not_before > now => Some("is not valid yet"),
+            fault => fault,
+        }
+    }
+}
 
 /// The certificates of this process.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,46 +62,37 @@ pub fn certificate_state() -> CertificateState {
     CertificateState { expiries, rejected: REJECTED.load(Ordering::Relaxed) }
 }
 
-/// The kinds of the files with an expired certificate, such as `server`. Open connections go on, and new ones fail.
+/// The kinds of the files with an expired certificate, such as `server`. Open connections continue, and new ones fail.
 pub fn expired_certificates() -> Vec<&'static str> {
-    let now = (crate::clock::wall_ms() / 1000).cast_signed();
+    let now = unix_seconds();
     certificate_state().expiries.into_iter().filter(|(_, second)| *second < now).map(|(file, _)| file).collect()
 }
 
 /// Why seedlog's clients and nodes refuse the server's certificate, whichever CA they trust and whichever name they
 /// call, apart from its expiry. The text continues "the certificate".
 pub fn server_certificate_fault() -> Option<&'static str> {
-    match *SERVER.lock().expect("no holder panics") {
-        (_, Some(fault)) => Some(fault),
-        (from, _) if from > (crate::clock::wall_ms() / 1000).cast_signed() => Some("is not valid yet"),
-        _ => None,
-    }
+    SERVER.lock().expect("no holder panics").fault_at(unix_seconds())
 }
 
-/// As [`note`], for the chain that the server shows.
+/// As [`note`], for the chain that the server presents.
 pub fn note_server(chain: &[CertificateDer<'_>]) {
     note("server", chain);
-    *SERVER.lock().expect("no holder panics") = start_and_fault(chain);
+    *SERVER.lock().expect("no holder panics") = Validity::of(chain);
 }
 
 /// Why every caller refuses a server with this chain now. The text continues "the certificate".
 pub fn fault_now(chain: &[CertificateDer<'_>]) -> Option<&'static str> {
-    let ((from, fault), now) = (start_and_fault(chain), (crate::clock::wall_ms() / 1000).cast_signed());
+    let now = unix_seconds();
+    if let Some(fault) = Validity::of(chain).fault_at(now) {
+        return Some(fault);
+    }
+
     let has_expired = chain.iter().filter_map(expiry).any(|second| second < now);
-    fault.or((from > now).then_some("is not valid yet")).or(has_expired.then_some("has expired"))
+    has_expired.then_some("has expired")
 }
 
-/// The Unix time from which the whole chain is valid, and the fault of a server's certificate that no time corrects.
-fn start_and_fault(chain: &[CertificateDer<'_>]) -> (i64, Option<&'static str>) {
-    let Some(own) = chain.first().and_then(parsed) else { return (0, None) };
-    let is_for_servers = own.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
-    let faults = [
-        (!is_for_servers, "is not for servers"),
-        (own.is_ca(), "is that of a CA"),
-        (hosts_of(chain).is_empty(), "names no host"),
-    ];
-    let from = chain.iter().filter_map(parsed).map(|it| it.validity().not_before.timestamp()).max();
-    (from.unwrap_or_default(), faults.into_iter().find_map(|(applies, fault)| applies.then_some(fault)))
+fn unix_seconds() -> i64 {
+    (crate::clock::wall_ms() / 1000).cast_signed()
 }
 
 /// A host for each name and IP address of the chain's first certificate.

@@ -1,4 +1,4 @@
-//! Says in words why a handshake failed.
+//! Readable messages for failed handshakes.
 
 use super::files::provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -14,14 +14,14 @@ pub(super) fn tls_error(error: &io::Error) -> Option<&Error> {
 /// The error that a client finds in its own certificate.
 pub fn own_fault(chain: &[CertificateDer<'_>], roots: RootCertStore) -> Option<CertificateError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build().ok()?;
-    let (own, between) = chain.split_first()?;
-    match verifier.verify_client_cert(own, between, UnixTime::now()) {
+    let (own, intermediates) = chain.split_first()?;
+    match verifier.verify_client_cert(own, intermediates, UnixTime::now()) {
         Err(Error::InvalidCertificate(fault)) => Some(fault),
         _ => None,
     }
 }
 
-/// What a client says about a failed connection to `host`. `own_fault` is the error in its own certificate.
+/// The client's message for a failed connection to `host`. `own_fault` is the error in its own certificate.
 pub fn to_client(error: &io::Error, host: &str, own_fault: impl FnOnce() -> Option<CertificateError>) -> String {
     match tls_error(error) {
         None if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -41,7 +41,7 @@ pub fn to_client(error: &io::Error, host: &str, own_fault: impl FnOnce() -> Opti
     }
 }
 
-/// What a server says about a client's handshake.
+/// The server's message for a failed handshake.
 pub fn to_server(error: &io::Error) -> String {
     match tls_error(error) {
         Some(Error::NoCertificatesPresented) => "the client showed no certificate".to_owned(),
@@ -91,7 +91,7 @@ fn of_alert(alert: AlertDescription) -> String {
         AlertDescription::CertificateRequired => "it wants a certificate".to_owned(),
         AlertDescription::UnknownCA => "the certificate is signed by a CA that it does not know".to_owned(),
         AlertDescription::CertificateExpired => "the certificate has expired".to_owned(),
-        // The server's answer to a signature of another CA of the same name.
+        // The server's response to a signature of another CA of the same name.
         AlertDescription::DecryptError => "the certificate is signed by a CA that it does not know".to_owned(),
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate

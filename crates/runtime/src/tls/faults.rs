@@ -1,16 +1,17 @@
-//! Finds out beforehand what the other side of a connection would say about a certificate.
+//! Checks in advance whether the other side of a connection would accept a certificate.
 
 use super::explain::{of_certificate, own_fault};
 use super::files::{self, BadTlsFile, Pair, TlsFiles, provider};
 use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{Error, RootCertStore};
 use std::path::Path;
 use std::sync::Arc;
 
 impl TlsFiles {
-    /// Why a client that trusts `ca` would refuse the server at `host`, which shows this certificate. The text continues
-    /// "the certificate".
+    /// Why a client that trusts `ca` would refuse the server at `host`, which presents this certificate. The text
+    /// continues "the certificate".
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -19,7 +20,7 @@ impl TlsFiles {
         server_fault(&pair.chain, roots, ca, host)
     }
 
-    /// Why a server that trusts `ca` would refuse a client that shows this certificate. The text continues "the
+    /// Why a server that trusts `ca` would refuse a client that presents this certificate. The text continues "the
     /// certificate".
     ///
     /// # Errors
@@ -31,7 +32,9 @@ impl TlsFiles {
 
     fn read_with(&self, ca: &Path) -> Result<(Pair, RootCertStore), BadTlsFile> {
         let contents = files::read(&[&self.cert, &self.key, ca])?;
-        Ok((self.pair(&contents[0], &contents[1])?, files::roots(ca, &contents[2])?))
+        let pair = self.pair(&contents[0], &contents[1])?;
+        let roots = files::roots(ca, &contents[2])?;
+        Ok((pair, roots))
     }
 }
 
@@ -46,15 +49,9 @@ pub(super) fn server_fault(
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
     let verifier = verifier.map_err(|error| unusable(error.to_string()))?;
     let name = ServerName::try_from(host.to_owned()).map_err(|error| unusable(error.to_string()))?;
-    let Some((own, between)) = chain.split_first() else { return Ok(None) };
-    match rustls::client::danger::ServerCertVerifier::verify_server_cert(
-        &*verifier,
-        own,
-        between,
-        &name,
-        &[],
-        UnixTime::now(),
-    ) {
+
+    let Some((own, intermediates)) = chain.split_first() else { return Ok(None) };
+    match verifier.verify_server_cert(own, intermediates, &name, &[], UnixTime::now()) {
         Err(Error::InvalidCertificate(fault)) => Ok(Some(of_certificate(&fault, host))),
         Err(error) => Ok(Some(error.to_string())),
         Ok(_) => Ok(None),

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A certificate and its key. The file of the certificate may also have the certificates between it and the CA.
+/// A certificate and its key. The certificate file may also contain intermediate certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
     pub cert: PathBuf,
@@ -56,7 +56,7 @@ impl TlsFiles {
         Ok(Pair { chain, key })
     }
 
-    /// An error of rustls when it combined the two.
+    /// Converts the error that rustls returned for this certificate and key.
     pub(super) fn unusable(&self, error: &rustls::Error) -> BadTlsFile {
         match error {
             rustls::Error::InconsistentKeys(_) => {

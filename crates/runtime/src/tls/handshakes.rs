@@ -1,4 +1,4 @@
-//! Accepts connections and does their TLS handshakes beside each other, so that no client waits for another one.
+//! Accepts connections and runs their TLS handshakes concurrently, so that no client waits for another.
 
 use super::ServerTls;
 use super::explain::to_server;
@@ -20,12 +20,12 @@ use tokio_rustls::server::TlsStream;
 
 /// How long a handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// How many handshakes may be under way, of clients that have not sent their first message, and of the others. If there
-/// are more, the server gives up the oldest one. A handshake takes some milliseconds, so its client is most likely
-/// silent. With one limit for both kinds, clients that stop after their first message would push out new ones.
+/// The limit for handshakes in progress. It applies separately to clients that have sent their first message and to
+/// those that have not. Over the limit, the server aborts the oldest handshake, whose client is most likely silent.
+/// With one limit for both kinds, clients that stall after their first message would push out new ones.
 const HANDSHAKES_MAX: usize = 256;
 
-/// A connection whose client has shown its certificate.
+/// A connection whose client has presented its certificate.
 pub struct Accepted {
     pub stream: TlsStream<TcpStream>,
     pub connection: OpenConnection,
@@ -66,21 +66,25 @@ impl Handshakes {
     fn begin(&mut self, socket: TcpStream, connection: OpenConnection) {
         if self.by_age.len() >= HANDSHAKES_MAX {
             self.by_age.retain(|handshake| !handshake.task.is_finished());
-            [false, true].into_iter().for_each(|has_begun| self.give_up_oldest(has_begun));
+            for has_begun in [false, true] {
+                self.abort_oldest(has_begun);
+            }
         }
+
         let has_begun = Arc::new(AtomicBool::new(false));
         let task = self.running.spawn(handshake(socket, connection, self.tls.clone(), has_begun.clone()));
         self.by_age.push_back(Running { task, has_begun });
     }
 
     /// Makes room for one more handshake of this kind.
-    fn give_up_oldest(&mut self, has_begun: bool) {
+    fn abort_oldest(&mut self, has_begun: bool) {
         let mut same =
             self.by_age.iter().enumerate().filter(|(_, one)| one.has_begun.load(Ordering::Relaxed) == has_begun);
         let Some((oldest, _)) = same.next() else { return };
         if same.count() + 1 < HANDSHAKES_MAX {
             return;
         }
+
         if let Some(given_up) = self.by_age.remove(oldest) {
             given_up.task.abort();
         }
@@ -91,28 +95,21 @@ impl Handshakes {
 }
 
 async fn handshake(
-    mut socket: TcpStream,
+    socket: TcpStream,
     connection: OpenConnection,
     tls: Arc<ServerTls>,
     has_begun: Arc<AtomicBool>,
 ) -> Option<Accepted> {
     let address = socket.peer_addr().map_or_else(|_| "a client".to_owned(), |address| address.to_string());
     let account = connection.account().clone();
-    let shaken = async {
-        if !speaks_tls(&mut socket).await? {
-            return Ok(None);
-        }
-        let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
-        has_begun.store(true, Ordering::Relaxed);
-        let stream = begun.into_stream(tls.current().config()).await?;
-        let identity = tls.identity(stream.get_ref().1.peer_certificates().unwrap_or_default());
-        Ok::<_, io::Error>(Some(Accepted { stream, connection, identity: identity.map_err(io::Error::other)? }))
-    };
-    let shaken = crate::select! {
+    let outcome = negotiate(socket, connection, &tls, &has_begun);
+
+    let outcome = crate::select! {
         () = account.closed() => return None,
-        shaken = clock::timeout(HANDSHAKE_MAX, shaken) => shaken,
+        outcome = clock::timeout(HANDSHAKE_MAX, outcome) => outcome,
     };
-    let (refusal, why) = match shaken {
+
+    let (refusal, why) = match outcome {
         Ok(Ok(Some(accepted))) => return Some(accepted),
         Ok(Ok(None)) => (Refusal::Plaintext, "it does not speak TLS".to_owned()),
         Ok(Err(error)) => (Refusal::of(&error), to_server(&error)),
@@ -121,4 +118,24 @@ async fn handshake(
     refusal.count();
     warn(&why, &format!("refused a connection of {address}: {why}"));
     None
+}
+
+/// Returns `None` if the client does not use TLS.
+async fn negotiate(
+    mut socket: TcpStream,
+    connection: OpenConnection,
+    tls: &ServerTls,
+    has_begun: &AtomicBool,
+) -> io::Result<Option<Accepted>> {
+    if !speaks_tls(&mut socket).await? {
+        return Ok(None);
+    }
+
+    let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
+    has_begun.store(true, Ordering::Relaxed);
+    let stream = begun.into_stream(tls.current().config()).await?;
+
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let identity = tls.identity(chain).map_err(io::Error::other)?;
+    Ok(Some(Accepted { stream, connection, identity }))
 }

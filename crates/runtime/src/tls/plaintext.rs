@@ -8,8 +8,8 @@ use tokio::net::TcpStream;
 
 /// The first byte of each TLS connection.
 const HANDSHAKE: u8 = 22;
-/// How long a client may take to read the answer.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long a client may take to read the response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 const TO_HTTP_1: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
     This port speaks TLS. Use https:// and a client certificate.\n";
@@ -30,14 +30,19 @@ pub async fn speaks_tls(socket: &mut TcpStream) -> io::Result<bool> {
     if first[0] == HANDSHAKE {
         return Ok(true);
     }
+
     if first[0].is_ascii_uppercase() {
-        socket.write_all(if first == *b"PRI" { TO_HTTP_2 } else { TO_HTTP_1 }).await?;
+        let response = if first == *b"PRI" { TO_HTTP_2 } else { TO_HTTP_1 };
+        socket.write_all(response).await?;
         socket.shutdown().await?;
-        // If the server closed the socket with unread bytes, the system would drop the answer. The result does not
-        // matter: the client has the answer, or it is too slow.
-        let _ =
-            clock::timeout(ANSWER_MAX, async { while socket.read(&mut [0; 1024]).await.is_ok_and(|read| read > 0) {} })
-                .await;
+        // If the server closed the socket with unread bytes, the system would drop the response. The result does not
+        // matter: the client has the response, or it is too slow.
+        let _ = clock::timeout(RESPONSE_TIMEOUT, discard_input(socket)).await;
     }
     Ok(false)
+}
+
+async fn discard_input(socket: &mut TcpStream) {
+    let mut buffer = [0; 1024];
+    while socket.read(&mut buffer).await.is_ok_and(|length| length > 0) {}
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Why a server refused a connection before the first request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// The client showed no certificate.
+    /// The client presented no certificate.
     NoCertificate,
     /// The client's certificate is not valid here.
     BadCertificate,
@@ -16,7 +16,7 @@ pub enum Refusal {
     Plaintext,
     /// The handshake took too long.
     Late,
-    /// Too many handshakes were under way. The server gave up the oldest.
+    /// Too many handshakes were in progress. The server gave up the oldest.
     TooMany,
     /// The client ended the handshake, for example because it does not trust the server.
     Other,
@@ -31,8 +31,7 @@ pub struct HandshakeCounts(pub [(&'static str, u64); 6]);
 /// The failed handshakes of all servers of this process.
 pub fn handshake_counts() -> HandshakeCounts {
     let names = ["no_certificate", "bad_certificate", "plaintext", "late", "too_many", "other"];
-    let mut counts = names.map(|name| (name, 0));
-    counts.iter_mut().zip(&COUNTS).for_each(|((_, seen), count)| *seen = count.load(Ordering::Relaxed));
+    let counts = std::array::from_fn(|index| (names[index], COUNTS[index].load(Ordering::Relaxed)));
     HandshakeCounts(counts)
 }
 

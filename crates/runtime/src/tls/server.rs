@@ -1,4 +1,4 @@
-//! The server's side: which certificate it shows, and which clients it accepts.
+//! The server's side: which certificate it presents, and which clients it accepts.
 
 use super::client::Accepts;
 use super::expiry::{self, hosts_of};
@@ -22,11 +22,11 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// How often the server checks a rejected certificate again: it may not have been valid yet.
 const CHECK_AGAIN: Duration = Duration::from_secs(5);
 
-/// What a server shows, and which CAs it trusts.
+/// A server's certificate and key, and the CAs that it trusts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerFiles {
     pub own: TlsFiles,
-    /// The CA of the clients.
+    /// The client CA.
     pub client_ca: PathBuf,
     /// The CA of the other nodes. It may be the same file.
     pub peer_ca: PathBuf,
@@ -55,8 +55,8 @@ pub(super) struct Current {
 impl ServerTls {
     /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
     /// use the new content. If it is broken, or if callers accept this server and would refuse it with the new content,
-    /// they use the old content, and an error is logged. Other nodes call `host`, and demand `peers_accept`. Clients may
-    /// also call `client_host`.
+    /// they use the old content, and an error is logged. Other nodes call `host`, and demand `peers_accept`. Clients
+    /// may also call `client_host`.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -74,13 +74,11 @@ impl ServerTls {
         if let Ok(Some(fault)) = current.fault(&files, &host) {
             tracing::warn!("other nodes refuse this node: the certificate {} {fault}", files.own.cert.display());
         }
+
         let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
-        drop(crate::spawn(reload(
-            Arc::downgrade(&tls),
-            watched,
-            [host].into_iter().chain(client_host).collect(),
-            peers_accept,
-        )));
+        let mut hosts = vec![host];
+        hosts.extend(client_host);
+        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, hosts, peers_accept)));
         Ok(tls)
     }
 
@@ -93,9 +91,10 @@ impl ServerTls {
     /// # Errors
     /// If the certificate has no subject.
     pub(super) fn identity(&self, chain: &[CertificateDer<'_>]) -> Result<Identity, String> {
-        let (own, between) = chain.split_first().ok_or("the client showed no certificate")?;
+        let (own, intermediates) = chain.split_first().ok_or("the client showed no certificate")?;
         let current = self.current();
-        let signed_by = |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(own, between, UnixTime::now()).is_ok();
+        let signed_by =
+            |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(own, intermediates, UnixTime::now()).is_ok();
         let subject = (self.name_of)(own)?;
         Ok(Identity { subject, is_client: signed_by(&current.clients), is_node: signed_by(&current.peers) })
     }
@@ -106,12 +105,17 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<Stri
     loop {
         let (read, is_new) = match rejected.take() {
             None => (watched.changed().await, true),
-            Some(read) => clock::timeout(CHECK_AGAIN, watched.changed()).await.map_or((read, false), |new| (new, true)),
+            Some(read) => match clock::timeout(CHECK_AGAIN, watched.changed()).await {
+                Ok(changed) => (changed, true),
+                Err(_) => (read, false),
+            },
         };
+
         let Some(tls) = tls.upgrade() else { return };
         let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &hosts, &peers_accept);
         let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
         watched.note_rejection(next.as_ref().err());
+
         match next {
             Ok(next) => {
                 *tls.current.write().expect("no holder panics") = Arc::new(next);
@@ -143,27 +147,47 @@ impl Current {
         hosts: &[String],
         peers_accept: &Accepts,
     ) -> Result<(), BadTlsFile> {
-        let was_accepted = |host: &&String| matches!(old.fault(files, host), Ok(None));
-        let fault_at = |host: &String| self.fault(files, host).ok().flatten();
-        let mut fault = hosts.iter().filter(was_accepted).find_map(fault_at);
-        if !hosts.iter().any(|host| was_accepted(&host)) {
-            // The node does not know which of the old names its clients call, so one of them must stay.
-            let faults: Option<Vec<_>> = hosts_of(&old.chain).iter().filter(was_accepted).map(fault_at).collect();
-            fault = faults.and_then(|faults| faults.into_iter().next());
-        }
+        let fault = self.new_fault(old, files, hosts);
         if self.chain == old.chain {
-            return fault.map_or(Ok(()), |_| Err(files::other_ca(&files.peer_ca, &files.own)));
+            return match fault {
+                Some(_) => Err(files::other_ca(&files.peer_ca, &files.own)),
+                None => Ok(()),
+            };
         }
-        // Clients may trust a CA that this node does not have. These faults count for them, too.
-        let for_all = expiry::fault_now(&self.chain).filter(|_| expiry::fault_now(&old.chain).is_none());
-        let why = match fault.or(for_all.map(str::to_owned)) {
-            Some(fault) => Some(format!("the certificate {fault}")),
-            None if was_accepted(&&hosts[0]) && peers_accept(&old.chain[0]).is_ok() => {
-                peers_accept(&self.chain[0]).err()
-            }
-            None => None,
-        };
-        why.map_or(Ok(()), |why| Err(BadTlsFile::Unusable { path: files.own.cert.clone(), why }))
+
+        // Clients may trust a CA that this node does not have. These faults affect them, too.
+        let was_valid = expiry::fault_now(&old.chain).is_none();
+        let fault_for_all = if was_valid { expiry::fault_now(&self.chain) } else { None };
+        let unusable = |why| BadTlsFile::Unusable { path: files.own.cert.clone(), why };
+        if let Some(fault) = fault.as_deref().or(fault_for_all) {
+            return Err(unusable(format!("the certificate {fault}")));
+        }
+
+        let peers_accepted_old = old.is_accepted_at(files, &hosts[0]) && peers_accept(&old.chain[0]).is_ok();
+        if peers_accepted_old {
+            peers_accept(&self.chain[0]).map_err(unusable)?;
+        }
+        Ok(())
+    }
+
+    fn is_accepted_at(&self, files: &ServerFiles, host: &str) -> bool {
+        matches!(self.fault(files, host), Ok(None))
+    }
+
+    /// Why callers would refuse this certificate at a host where they accept the `old` one.
+    fn new_fault(&self, old: &Current, files: &ServerFiles, hosts: &[String]) -> Option<String> {
+        let was_accepted = |host: &&String| old.is_accepted_at(files, host);
+        let fault_at = |host: &String| self.fault(files, host).ok().flatten();
+        if hosts.iter().any(|host| was_accepted(&host)) {
+            return hosts.iter().filter(was_accepted).find_map(fault_at);
+        }
+
+        // The node does not know which of the old names its clients use, so at least one of them must stay valid.
+        let faults: Vec<Option<String>> = hosts_of(&old.chain).iter().filter(was_accepted).map(fault_at).collect();
+        if faults.contains(&None) {
+            return None;
+        }
+        faults.into_iter().flatten().next()
     }
 
     /// The metrics show the certificates only if `check` accepts them.
@@ -174,13 +198,15 @@ impl Current {
     ) -> Result<Current, BadTlsFile> {
         let [cert, key, client_ca, peer_ca] = read else { unreachable!("four files were read") };
         let pair = files.own.pair(cert, key)?;
-        let (clients, peers) = (files::roots(&files.client_ca, client_ca)?, files::roots(&files.peer_ca, peer_ca)?);
+        let clients = files::roots(&files.client_ca, client_ca)?;
+        let peers = files::roots(&files.peer_ca, peer_ca)?;
         let mut all = clients.clone();
         all.extend(peers.roots.iter().cloned());
         let verifier = |roots, path: &PathBuf| {
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();
             verifier.map_err(|error| BadTlsFile::Unusable { path: path.clone(), why: error.to_string() })
         };
+
         let builder =
             ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13]);
         let builder = builder.map_err(|error| files.own.unusable(&error))?;
@@ -188,10 +214,13 @@ impl Current {
         let config = builder.with_single_cert(pair.chain.clone(), pair.key);
         let mut config = config.map_err(|error| files.own.unusable(&error))?;
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+
         let peer_roots = peers.clone();
-        let (clients, peers) = (verifier(clients, &files.client_ca)?, verifier(peers, &files.peer_ca)?);
+        let clients = verifier(clients, &files.client_ca)?;
+        let peers = verifier(peers, &files.peer_ca)?;
         let current = Current { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
         check(&current)?;
+
         expiry::note_server(&current.chain);
         expiry::note("server_ca", &certificates(&files.client_ca, client_ca)?);
         expiry::note("peer_ca", &certificates(&files.peer_ca, peer_ca)?);

@@ -12,7 +12,8 @@ fn every_operation_is_a_place_to_crash_and_then_nothing_works_until_the_restart(
         for after in 0..operations {
             let disk = SimDisk::new(after);
             let downs = Arc::new(AtomicU64::new(0));
-            let (counted, inside) = (downs.clone(), disk.clone());
+            let counted = downs.clone();
+            let inside = disk.clone();
             disk.on_down(Box::new(move || {
                 assert!(inside.is_down());
                 counted.fetch_add(1, Ordering::Relaxed);

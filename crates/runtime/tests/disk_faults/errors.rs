@@ -273,7 +273,8 @@ fn space_that_a_power_loss_may_restore_stays_reserved() {
 #[test]
 fn a_fault_hits_the_paths_and_the_calls_it_was_made_for() {
     let disk = new_disk();
-    let (store, index) = (create(&disk, "1.store"), create(&disk, "1.index"));
+    let store = create(&disk, "1.store");
+    let index = create(&disk, "1.index");
     let path_suffix = Some(".store".to_owned());
     disk.inject(Fault { kind: FaultKind::WriteError, path_suffix, skip: 2, times: 2 });
     let results: Vec<bool> =
@@ -297,11 +298,14 @@ fn a_fault_hits_the_paths_and_the_calls_it_was_made_for() {
 #[test]
 fn errors_without_an_end_go_on_until_they_are_withdrawn() {
     let disk = new_disk();
-    let (file, other) = (create(&disk, "a.store"), create(&disk, "b.vote"));
+    let file = create(&disk, "a.store");
+    let other = create(&disk, "b.vote");
     for path_suffix in [Some(".store".to_owned()), Some(".vote".to_owned())] {
         disk.inject(Fault { kind: FaultKind::WriteError, path_suffix, skip: 0, times: u64::MAX });
     }
-    (0..3).for_each(|_| assert!(file.write_at(b"x", 0).is_err()));
+    for _ in 0..3 {
+        assert!(file.write_at(b"x", 0).is_err());
+    }
     disk.withdraw(FaultKind::SyncError, Some(".store"));
     assert!(file.write_at(b"x", 0).is_err());
     disk.withdraw(FaultKind::WriteError, Some(".store"));

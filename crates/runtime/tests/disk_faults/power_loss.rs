@@ -35,7 +35,8 @@ fn the_writes_of_a_killed_process_stay_and_its_handles_are_dead() {
 
 #[test]
 fn an_unsynced_write_survives_vanishes_or_tears_at_sectors() {
-    let (old, new) = (vec![b'o'; 2000], vec![b'n'; 1500]);
+    let old = vec![b'o'; 2000];
+    let new = vec![b'n'; 1500];
     let seen = outcomes(
         |disk| {
             let file = synced(disk, "a", &old);

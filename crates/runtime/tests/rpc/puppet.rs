@@ -1,4 +1,4 @@
-//! A log whose answers depend on the request, and which counts its open calls.
+//! A log whose responses depend on the request, and which counts its open calls.
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use seedlog_api::ApiError;
@@ -113,7 +113,8 @@ impl Log for Puppet {
 
     type ProduceStreamStream = BoxStream<'static, Result<ProduceResponse, Status>>;
 
-    /// Answers each request with the length of its record. A request without a record ends the stream with an error.
+    /// Responds to each request with the length of its record. A request without a record ends the stream with an
+    /// error.
     async fn produce_stream(
         &self,
         request: Request<Streaming<ProduceRequest>>,

@@ -50,7 +50,9 @@ async fn produced_within(node: &NodeHandle, limit: Duration) -> Result<u64, Stri
 #[tokio::test]
 async fn a_silent_connection_does_not_block_other_connections() {
     let _server = server(&Puppet::new()).await;
-    let (silent, cut_off, other) = (node("10.0.0.2"), node("10.0.0.3"), node("10.0.0.4"));
+    let silent = node("10.0.0.2");
+    let cut_off = node("10.0.0.3");
+    let other = node("10.0.0.4");
     silent.spawn(async {
         let endpoint = Endpoint::bind("0.0.0.0:0").await.unwrap();
         let _connection = endpoint.connect1(SERVER.parse().unwrap()).await.unwrap();
@@ -73,14 +75,15 @@ async fn a_silent_connection_does_not_block_other_connections() {
 async fn a_client_cut_off_in_the_middle_of_a_call_freezes_only_itself() {
     let puppet = Puppet::new();
     let _server = server(&puppet).await;
-    let (cut_off, other) = (node("10.0.0.2"), node("10.0.0.3"));
+    let cut_off = node("10.0.0.2");
+    let other = node("10.0.0.3");
     let call = cut_off.spawn(async { client(SERVER).consume(consume(OFFSET_SLOW)).await });
     puppet.until_serving(1).await;
     simulator::<NetSim>().clog_node(cut_off.id());
     for _ in 0..10 {
         assert_eq!(produced_within(&other, SECOND / 10).await, Ok(5));
     }
-    // The connection survived, so the answer arrives when the link is back.
+    // The connection survived, so the response arrives when the link is back.
     simulator::<NetSim>().unclog_node(cut_off.id());
     assert_eq!(call.await.unwrap().unwrap().into_inner().record.unwrap().offset, OFFSET_SLOW);
 }
@@ -181,9 +184,11 @@ async fn a_call_arrives_twice_and_only_one_of_which_there_is_a_copy() {
 async fn connections_break_in_the_middle_of_a_call_and_the_next_one_is_served() {
     let puppet = Puppet::new();
     let _server = server(&puppet).await;
-    let (one, other) = (node("10.0.0.2"), node("10.0.0.3"));
+    let one = node("10.0.0.2");
+    let other = node("10.0.0.3");
     let never = || async { client(SERVER).consume(consume(OFFSET_NEVER)).await };
-    let (ones, others) = (one.spawn(never()), other.spawn(never()));
+    let ones = one.spawn(never());
+    let others = other.spawn(never());
     puppet.until_serving(2).await;
     let ip = |text: &str| text.parse().unwrap();
     assert_eq!(sim::break_connections(ip("10.0.0.2"), Some(ip("10.0.0.3"))), 0);
@@ -198,8 +203,10 @@ async fn connections_break_in_the_middle_of_a_call_and_the_next_one_is_served() 
 #[tokio::test]
 async fn a_slow_link_takes_its_time_in_the_direction_in_which_it_is_slow() {
     let _server = server(&Puppet::new()).await;
-    let (slow, other) = (node("10.0.0.2"), node("10.0.0.3"));
-    let (here, there) = ("10.0.0.2".parse().unwrap(), "10.0.0.1".parse().unwrap());
+    let slow = node("10.0.0.2");
+    let other = node("10.0.0.3");
+    let here = "10.0.0.2".parse().unwrap();
+    let there = "10.0.0.1".parse().unwrap();
     for (from, to) in [(here, there), (there, here)] {
         sim::set_slow_link(from, to, SECOND);
         assert!(produced_within(&slow, SECOND / 2).await.is_err());
@@ -210,7 +217,7 @@ async fn a_slow_link_takes_its_time_in_the_direction_in_which_it_is_slow() {
     }
 }
 
-/// Which of three calls succeed if the server crashes at the second answer.
+/// Which of three calls succeed if the server crashes at the second response.
 async fn answers_around_a_crash(moment: sim::Moment) -> Vec<bool> {
     let server = server(&Puppet::new()).await;
     let (down, goes_down) = tokio::sync::oneshot::channel();
@@ -238,7 +245,7 @@ async fn a_node_goes_down_just_after_an_answer() {
     assert_eq!(answers_around_a_crash(sim::Moment::After).await, [true, true, false]);
 }
 
-/// `test.Sums/Sum`, a call with a stream of requests and one answer, which `log.v1` does not have.
+/// `test.Sums/Sum`, a call with a stream of requests and one response, which `log.v1` does not have.
 #[derive(Clone)]
 struct Sums;
 

@@ -96,14 +96,18 @@ impl Engine {
     /// Runs `act` on the state. Then calls the observer and the hook without holding a lock, since they may use the
     /// disk.
     pub(super) fn run<R>(&self, act: impl FnOnce(&mut State) -> R) -> R {
-        let (result, events, observer, hook) = {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            let result = act(&mut state);
-            let hook = std::mem::take(&mut state.went_down).then(|| state.on_down.clone()).flatten();
-            (result, std::mem::take(&mut state.events), state.observer.clone(), hook)
-        };
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = act(&mut state);
+        let went_down = std::mem::take(&mut state.went_down);
+        let hook = if went_down { state.on_down.clone() } else { None };
+        let events = std::mem::take(&mut state.events);
+        let observer = state.observer.clone();
+        drop(state);
+
         if let Some(observer) = observer {
-            events.iter().for_each(|event| observer(event));
+            for event in &events {
+                observer(event);
+            }
         }
         if let Some(hook) = hook {
             hook();
@@ -196,6 +200,7 @@ impl State {
         if self.observer.is_none() {
             return;
         }
+
         let content = if call.content.is_empty() {
             0
         } else {
@@ -204,6 +209,7 @@ impl State {
             hasher.write(call.content);
             hasher.finish()
         };
+
         let path = call.path.to_owned();
         let Call { operation, position, length, .. } = *call;
         self.events.push(DiskEvent { operation, path, position, length, content, result });

@@ -222,7 +222,7 @@ impl SimMap {
 }
 
 /// Memory access cannot return an error. A write of a dead process is dropped, and an access to a bad sector kills the
-/// process. The simulated disk is stricter than the kernel, which goes on while the page is in memory.
+/// process. The simulated disk is stricter than the kernel, which continues while the page is in memory.
 impl Map for SimMap {
     fn len(&self) -> usize {
         self.len

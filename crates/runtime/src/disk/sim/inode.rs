@@ -85,7 +85,8 @@ impl Content {
     /// Copies the bytes `from..to` of this value to the same place after `position` in `target`, which is extended if
     /// necessary.
     fn apply(&self, target: &mut Vec<u8>, position: u64, from: u64, to: u64) {
-        let (start, end) = ((position + from) as usize, (position + to) as usize);
+        let start = (position + from) as usize;
+        let end = (position + to) as usize;
         if target.len() < end {
             target.resize(end, 0);
         }
@@ -271,7 +272,8 @@ impl Body {
         if self.bad_sectors.is_empty() {
             return;
         }
-        let (end, file_end) = (position + length, self.cached.len() as u64);
+        let end = position + length;
+        let file_end = self.cached.len() as u64;
         self.bad_sectors.retain(|sector| {
             let first = sector * SECTOR_BYTES;
             let last = (first + SECTOR_BYTES).min(file_end);

@@ -204,7 +204,8 @@ impl Disk for SimDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.engine.mutate(Call::new("rename", from), None, |state, part| {
             same_directory(from, to)?;
-            let ((parent, from_name), (_, to_name)) = (split(from)?, split(to)?);
+            let (parent, from_name) = split(from)?;
+            let (_, to_name) = split(to)?;
             let node = Node::File(state.file(from)?);
             if matches!(state.entry(to)?, Some(Node::Directory)) {
                 return Err(io::ErrorKind::IsADirectory.into());
