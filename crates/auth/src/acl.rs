@@ -28,13 +28,13 @@ struct Shared {
 pub struct Counters {
     /// Calls that were refused.
     pub refused: u64,
-    /// New policies that came into force.
+    /// New policies that took effect.
     pub policies_replaced: u64,
-    /// New policies that were broken, so that the old one stayed in force.
+    /// New policies that were invalid, so that the old one stayed in effect.
     pub policies_rejected: u64,
 }
 
-/// The answer to a caller that may not do what it wants.
+/// The error for a caller that lacks a permission.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the access control list does not allow {subject:?} the action {} on {}", listed(.actions), shown(.object))]
 pub struct Refused {
@@ -58,9 +58,10 @@ impl Acl {
     /// Reads a model and a policy in casbin's format. Blocks the thread for a few milliseconds per hundred rules.
     ///
     /// # Errors
-    /// The first mistake.
+    /// The first error.
     pub fn new(model: &str, policy: &str) -> Result<Acl, BadPolicy> {
-        let current = RwLock::new(Arc::new(Decisions::new(Rules::read(model, policy)?)));
+        let rules = Rules::read(model, policy)?;
+        let current = RwLock::new(Arc::new(Decisions::new(rules)));
         let shared = Shared {
             current,
             refused: AtomicU64::default(),
@@ -70,10 +71,10 @@ impl Acl {
         Ok(Acl { shared: Arc::new(shared) })
     }
 
-    /// Puts another policy into force. Earlier decisions are forgotten.
+    /// Replaces the policy, and discards the cached decisions.
     ///
     /// # Errors
-    /// The first mistake. Then the old policy stays in force.
+    /// The first error. Then the old policy stays in effect.
     pub fn replace(&self, model: &str, policy: &str) -> Result<(), BadPolicy> {
         match Rules::read(model, policy) {
             Ok(rules) => {
@@ -94,7 +95,7 @@ impl Acl {
     }
 
     /// Whether the policy allows `who` to do this with `object`: a topic's name, [`crate::CLUSTER`] or
-    /// [`crate::ANY_TOPIC`]. Takes less than a microsecond, unless the question is new.
+    /// [`crate::ANY_TOPIC`]. Takes less than a microsecond, if the decision is cached.
     pub fn allows(&self, who: &Identity, action: Action, object: &str) -> bool {
         let decisions = self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone();
         decisions.allow(who.subject(), action, object)
@@ -109,8 +110,10 @@ impl Acl {
         if actions.iter().any(|action| self.allows(who, *action, object)) {
             return Ok(());
         }
+
         self.shared.refused.fetch_add(1, Ordering::Relaxed);
-        let (subject, action) = (who.subject(), listed(actions));
+        let subject = who.subject();
+        let action = listed(actions);
         tracing::warn!(target: "audit", subject, action, object, address = %from, "refused");
         Err(Refused { subject: subject.to_owned(), actions: actions.to_vec(), object: object.to_owned() })
     }
@@ -149,7 +152,8 @@ mod tests {
     #[test]
     fn a_new_policy_replaces_remembered_decisions_and_a_broken_one_changes_nothing() {
         let acl = Acl::new(MODEL, POLICY).unwrap();
-        let (root, web) = (Identity::new("root"), Identity::new("web"));
+        let root = Identity::new("root");
+        let web = Identity::new("web");
         let allowed = || [&root, &web].map(|who| acl.allows(who, Action::Produce, ""));
         assert_eq!(allowed(), [true, false]);
         acl.replace(MODEL, "p, web, *, produce").unwrap();

@@ -1,58 +1,61 @@
-//! [`Decisions`]: rules together with what they decided before.
+//! [`Decisions`]: rules with a cache of their decisions.
 
 use crate::action::Action;
 use crate::rules::Rules;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
-/// Clients choose the names of topics, so the number and the size of the remembered ones are limited.
-const REMEMBERED_MAX: usize = 10_000;
+/// Clients choose topic names, so the cache limits their number and size.
+const CACHED_MAX: usize = 10_000;
 const OBJECT_BYTES_MAX: usize = 256;
 
 /// A new policy gets new `Decisions`. So no decision outlives its policy.
 pub struct Decisions {
     rules: Rules,
-    remembered: RwLock<Remembered>,
+    cached: RwLock<Cache>,
 }
 
 /// By subject, then by object.
 #[derive(Default)]
-struct Remembered {
+struct Cache {
     decisions: BTreeMap<String, BTreeMap<String, [Option<bool>; Action::ALL.len()]>>,
     len: usize,
 }
 
 impl Decisions {
     pub fn new(rules: Rules) -> Decisions {
-        Decisions { rules, remembered: RwLock::default() }
+        Decisions { rules, cached: RwLock::default() }
     }
 
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let remembered = self.remembered.read().unwrap_or_else(PoisonError::into_inner).get(subject, action, object);
-        remembered.unwrap_or_else(|| self.decide(subject, action, object))
+        let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner).get(subject, action, object);
+        cached.unwrap_or_else(|| self.decide(subject, action, object))
     }
 
     fn decide(&self, subject: &str, action: Action, object: &str) -> bool {
         let allowed = self.rules.allow(subject, action, object);
         if object.len() <= OBJECT_BYTES_MAX {
-            self.remembered.write().unwrap_or_else(PoisonError::into_inner).insert(subject, action, object, allowed);
+            self.cached.write().unwrap_or_else(PoisonError::into_inner).insert(subject, action, object, allowed);
         }
         allowed
     }
 }
 
-impl Remembered {
+impl Cache {
     fn get(&self, subject: &str, action: Action, object: &str) -> Option<bool> {
         self.decisions.get(subject)?.get(object)?[action as usize]
     }
 
     fn insert(&mut self, subject: &str, action: Action, object: &str, allowed: bool) {
-        if self.len >= REMEMBERED_MAX {
-            *self = Remembered::default();
+        if self.len >= CACHED_MAX {
+            *self = Cache::default();
         }
+
         let objects = self.decisions.entry(subject.to_owned()).or_default();
         let of_object = objects.entry(object.to_owned()).or_default();
-        self.len += usize::from(of_object.iter().all(Option::is_none));
+        if of_object.iter().all(Option::is_none) {
+            self.len += 1;
+        }
         of_object[action as usize] = Some(allowed);
     }
 }
@@ -74,14 +77,14 @@ mod tests {
                 }
             }
         }
-        assert_eq!(decisions.remembered.read().unwrap().len, 2);
+        assert_eq!(decisions.cached.read().unwrap().len, 2);
         assert!(decisions.allow("root", Action::Produce, &"n".repeat(OBJECT_BYTES_MAX + 1)));
-        assert_eq!(decisions.remembered.read().unwrap().len, 2);
-        let mut remembered = Remembered::default();
-        for number in 0..REMEMBERED_MAX + 5 {
-            remembered.insert("root", Action::Produce, &number.to_string(), true);
+        assert_eq!(decisions.cached.read().unwrap().len, 2);
+        let mut cached = Cache::default();
+        for number in 0..CACHED_MAX + 5 {
+            cached.insert("root", Action::Produce, &number.to_string(), true);
         }
-        assert_eq!(remembered.len, 5);
-        assert_eq!(remembered.decisions["root"].len(), 5);
+        assert_eq!(cached.len, 5);
+        assert_eq!(cached.decisions["root"].len(), 5);
     }
 }

@@ -14,7 +14,7 @@ pub struct Files {
     pub policy: PathBuf,
 }
 
-/// Why the files give no access control list.
+/// Why the access control list cannot be loaded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadFile {
     #[error("access control: {0}")]
@@ -25,16 +25,17 @@ pub enum BadFile {
 
 impl Acl {
     /// Reads the files, and reads them again after each change until the last clone of the result is dropped. If they
-    /// are broken then, the old policy stays in force, and an error is logged and counted.
+    /// are broken then, the old policy stays in effect, and an error is logged and counted.
     ///
     /// # Errors
-    /// If a file cannot be read, or has a mistake.
+    /// If a file cannot be read, or has an error.
     pub async fn open(disk: Arc<dyn Disk>, files: Files) -> Result<Acl, BadFile> {
         let paths = vec![files.model.clone(), files.policy.clone()];
         let (watched, read) = WatchedFiles::open(disk, paths).await?;
         let [model, policy] = texts(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
         let acl = acl.map_err(|error| files.bad(error))?;
+
         drop(seedlog_runtime::spawn(reload(acl.downgrade(), files, watched)));
         Ok(acl)
     }
@@ -51,6 +52,7 @@ async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
     loop {
         let read = watched.changed().await;
         let Some(acl) = acl.upgrade() else { return };
+
         let replaced = match read {
             Ok(read) => {
                 let [model, policy] = texts(read);
@@ -62,6 +64,7 @@ async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
                 Err(error.into())
             }
         };
+
         watched.note_rejection(replaced.as_ref().err());
         match replaced {
             Ok(()) => tracing::info!("the new access control list is in force"),
@@ -70,10 +73,10 @@ async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
     }
 }
 
-/// Bytes that are no text become U+FFFD, which no name contains. So they match nothing, or are reported as a mistake.
+/// Invalid UTF-8 becomes U+FFFD, which no name contains. So it matches nothing, or is reported as an error.
 fn texts(read: Vec<Vec<u8>>) -> [String; 2] {
-    let mut texts = read.into_iter().map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    [(); 2].map(|()| texts.next().expect("two files were read"))
+    let files: [Vec<u8>; 2] = read.try_into().expect("two files were read");
+    files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]
@@ -93,7 +96,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_changed_policy_comes_into_force_and_a_broken_one_does_not() {
-        let (disk, files) = (SimDisk::new(1), Files { model: "/model.conf".into(), policy: "/policy.csv".into() });
+        let disk = SimDisk::new(1);
+        let files = Files { model: "/model.conf".into(), policy: "/policy.csv".into() };
         let open = || Acl::open(Arc::new(disk.clone()), files.clone());
         let error = open().await.map(drop).unwrap_err().to_string();
         assert!(error.starts_with("access control: cannot read /model.conf: "), "{error}");

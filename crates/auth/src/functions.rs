@@ -1,6 +1,6 @@
 //! The functions that a matcher may call, besides `g`.
 //!
-//! They replace those of casbin 2.20, whose `keyMatch` panics on a name with other letters than ASCII, and whose
+//! They replace those of casbin 2.20, whose `keyMatch` panics on a name with non-ASCII characters, and whose
 //! `regexMatch` compiles its pattern for each call and panics on a wrong one.
 
 use casbin::function_map::{OperatorFunction, dynamic_to_str};
@@ -22,13 +22,19 @@ pub fn add_pattern(pattern: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A `*` in the pattern stands for any rest.
+/// A `*` in the pattern matches any suffix.
 fn key_match(key: Dynamic, pattern: Dynamic) -> Dynamic {
-    let (key, pattern) = (dynamic_to_str(&key), dynamic_to_str(&pattern));
-    pattern.split_once('*').map_or(key == pattern, |(start, _)| key.starts_with(start)).into()
+    let key = dynamic_to_str(&key);
+    let pattern = dynamic_to_str(&pattern);
+    let is_match = match pattern.split_once('*') {
+        Some((prefix, _)) => key.starts_with(prefix),
+        None => key == pattern,
+    };
+    is_match.into()
 }
 
 fn regex_match(text: Dynamic, pattern: Dynamic) -> Dynamic {
     let patterns = PATTERNS.read().unwrap_or_else(PoisonError::into_inner);
-    patterns.get(&*dynamic_to_str(&pattern)).is_some_and(|it| it.is_match(&dynamic_to_str(&text))).into()
+    let Some(regex) = patterns.get(&*dynamic_to_str(&pattern)) else { return false.into() };
+    regex.is_match(&dynamic_to_str(&text)).into()
 }

@@ -1,4 +1,5 @@
-//! Who calls ([`Identity`]), what they want to do ([`Action`]), and whether the access control list allows it ([`Acl`]).
+//! Who calls ([`Identity`]), what they want to do ([`Action`]), and whether the access control list allows it
+//! ([`Acl`]).
 //!
 //! ```text
 //! certificate --> Identity --+

@@ -1,6 +1,6 @@
 //! [`Model`]: casbin's model, checked and extended.
 //!
-//! casbin finds most mistakes in a model only when a call reaches them, and panics on some. So this file looks for them
+//! casbin finds most errors in a model only when a call reaches them, and panics on some. So this file looks for them
 //! first.
 
 use crate::functions::{FUNCTIONS, add_pattern};
@@ -54,14 +54,15 @@ pub struct Model {
 }
 
 impl Model {
-    /// As [`Model::parse`], but remembers the last model: parsing compiles a dozen regular expressions, and a new policy
-    /// mostly comes with the same model.
+    /// As [`Model::parse`], but remembers the last model: parsing compiles a dozen regular expressions, and a new
+    /// policy mostly comes with the same model.
     pub fn read(text: &str) -> Result<Arc<Model>, String> {
         static LAST: Mutex<Option<(String, Arc<Model>)>> = Mutex::new(None);
         let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, model)) = last.as_ref().filter(|(last, _)| last == text) {
             return Ok(model.clone());
         }
+
         let model = Arc::new(Model::parse(text)?);
         *last = Some((text.to_owned(), model.clone()));
         Ok(model)
@@ -75,9 +76,12 @@ impl Model {
             let found = casbin.get_model().get(key).and_then(|all| all.get(key)).cloned();
             found.ok_or_else(|| format!("it has no `{key} = ..` in a section [{section}]"))
         };
-        let (request, rule) = (get("r", "request_definition")?, get("p", "policy_definition")?.tokens);
-        let (effect, matcher) = (get("e", "policy_effect")?.value, get("m", "matchers")?.value);
+        let request = get("r", "request_definition")?;
+        let rule = get("p", "policy_definition")?.tokens;
+        let effect = get("e", "policy_effect")?.value;
+        let matcher = get("m", "matchers")?.value;
         let roles = get("g", "role_definition").ok().map(|roles| roles.value);
+
         let [subject, object, action] = &request.tokens[..] else {
             return Err(format!("`r` is `{}`, and it must have 3 values: subject, object and action", request.value));
         };
@@ -87,20 +91,12 @@ impl Model {
         if let Some(roles) = roles.as_ref().filter(|roles| roles.replace(' ', "") != "_,_") {
             return Err(format!("seedlog supports only roles without domains, `g = _, _`, not `{roles}`"));
         }
-        // casbin takes a text in single quotes for one character.
-        let matcher = pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(&matcher, |text: &Captures<'_>| {
-            text.get(2).map_or_else(|| text[0].to_owned(), |inner| format!("{:?}", inner.as_str()))
-        });
+
+        let matcher = with_double_quotes(&matcher);
         let functions = FUNCTIONS.iter().map(|(name, _)| *name).chain(roles.as_ref().map(|_| "g"));
         let known: Vec<&str> = request.tokens.iter().chain(&rule).map(String::as_str).chain(functions).collect();
-        let is_unknown = |word: &&str| !word.starts_with('"') && !known.contains(word);
-        if let Some(word) = pattern(r#""[^"]*"|[\w.]+"#).find_iter(&matcher).map(|it| it.as_str()).find(is_unknown) {
-            let why = format!("the matcher has `{word}`, expected one of {}", known.join(", "));
-            return Err(pattern(r"\b([rp])_").replace_all(&why, "$1.").into_owned());
-        }
-        for text in pattern(r#"regexMatch\([^,]*,\s*"([^"]*)""#).captures_iter(&matcher) {
-            add_pattern(&text[1].replace(r"\\", r"\"))?;
-        }
+        check_names(&matcher, &known)?;
+        add_literal_patterns(&matcher)?;
 
         let in_rule = |place: &str| {
             let is_there = |at: &usize| pattern(&place.replace('@', &regex::escape(&rule[*at]))).is_match(&matcher);
@@ -119,19 +115,52 @@ impl Model {
         // With these operators, a trial evaluates every part of the matcher.
         casbin.add_def("m", "m", &matcher.replace("&&", "&").replace("||", "|"));
         enforcer(casbin.clone())?.enforce(("", "", "")).map_err(|error| format!("the matcher fails: {error}"))?;
+
         casbin.add_def("r", "r", &format!("{}, any", request.value));
-        casbin.add_def("m", "m", &extend(&matcher, &object, rule.iter().any(|name| name == "p_eft")));
+        let has_eft = rule.iter().any(|name| name == "p_eft");
+        casbin.add_def("m", "m", &extend(&matcher, &object, has_eft));
+
         let names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
         Ok(Model { casbin, names, has_roles: roles.is_some(), actions, patterns, prefixes, effects, is_by_subject })
     }
 }
 
-/// Extends each comparison with the `object` of the request. A rule for `*` holds for each object. In a question for any
+/// Replaces single quotes, because casbin reads them as a character literal.
+fn with_double_quotes(matcher: &str) -> String {
+    let requote = |literal: &Captures<'_>| match literal.get(2) {
+        Some(single_quoted) => format!("{:?}", single_quoted.as_str()),
+        None => literal[0].to_owned(),
+    };
+    pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(matcher, requote).into_owned()
+}
+
+/// Checks that the matcher uses only the `known` variables and functions.
+fn check_names(matcher: &str, known: &[&str]) -> Result<(), String> {
+    for token in pattern(r#""[^"]*"|[\w.]+"#).find_iter(matcher) {
+        let word = token.as_str();
+        if !word.starts_with('"') && !known.contains(&word) {
+            let why = format!("the matcher has `{word}`, expected one of {}", known.join(", "));
+            return Err(pattern(r"\b([rp])_").replace_all(&why, "$1.").into_owned());
+        }
+    }
+    Ok(())
+}
+
+/// Compiles the string literals that the matcher passes to `regexMatch`.
+fn add_literal_patterns(matcher: &str) -> Result<(), String> {
+    for literal in pattern(r#"regexMatch\([^,]*,\s*"([^"]*)""#).captures_iter(matcher) {
+        add_pattern(&literal[1].replace(r"\\", r"\"))?;
+    }
+    Ok(())
+}
+
+/// Extends each comparison with the `object` of the request. A rule for `*` holds for each object. In a request for any
 /// topic, a rule that allows holds if it can hold for some topic, and a rule that denies only if it holds for all.
 fn extend(matcher: &str, object: &str, has_eft: bool) -> String {
     const VALUE: &str = r#"(?:p_\w+|"[^"]*")"#;
     let unequal = pattern(&format!(r"({object}|{VALUE})\s*!=\s*({object}\b|{VALUE})"));
     let matcher = unequal.replace_all(matcher, "!($1 == $2)");
+
     let comparison =
         format!(r"{object}\s*==\s*({VALUE})|({VALUE})\s*==\s*{object}\b|\w+\(\s*{object}\s*,\s*{VALUE}\s*\)");
     let extended = |found: &Captures<'_>| {
@@ -146,7 +175,9 @@ fn extend(matcher: &str, object: &str, has_eft: bool) -> String {
 
 /// Whether an odd number of `!` applies to what follows this beginning of a matcher.
 fn is_negated(beginning: &str) -> bool {
-    let (mut enclosing, mut is_negated, mut is_in_text) = (Vec::new(), false, false);
+    let mut enclosing = Vec::new();
+    let mut is_negated = false;
+    let mut is_in_text = false;
     for next in beginning.chars() {
         match next {
             '"' => is_in_text = !is_in_text,
@@ -164,10 +195,14 @@ fn is_negated(beginning: &str) -> bool {
 /// An enforcer for the rules in `model`.
 pub fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
     let mut enforcer = at_once(Enforcer::new_raw(model, NullAdapter))?;
-    FUNCTIONS.into_iter().for_each(|(name, function)| enforcer.add_function(name, function));
+    for (name, function) in FUNCTIONS {
+        enforcer.add_function(name, function);
+    }
+
     // By default, casbin ignores the roles that are more than ten steps away.
     let roles = Arc::new(parking_lot::RwLock::new(DefaultRoleManager::new(usize::MAX)));
-    enforcer.set_role_manager(roles).map(|()| enforcer).map_err(|error| error.to_string())
+    enforcer.set_role_manager(roles).map_err(|error| error.to_string())?;
+    Ok(enforcer)
 }
 
 fn pattern(text: &str) -> Regex {

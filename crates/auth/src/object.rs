@@ -3,7 +3,7 @@
 /// The object of calls that concern the whole cluster. Only a rule for all objects, such as `*`, applies to it.
 pub const CLUSTER: &str = "";
 
-/// Asks whether the caller may do the action with at least one topic, which need not exist. The answer is also yes if
+/// Asks whether the caller may do the action with at least one topic, which need not exist. This is also allowed if
 /// narrower rules than `*` deny each topic that other rules allow.
 pub const ANY_TOPIC: &str = "any topic";
 

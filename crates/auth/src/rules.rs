@@ -31,32 +31,43 @@ impl Rules {
     pub fn read(model: &str, policy: &str) -> Result<Rules, BadPolicy> {
         let bad_model = |why| BadPolicy::Model { why };
         let model = Model::read(model).map_err(bad_model)?;
-        let (mut parts, mut has_rule) = (BTreeMap::new(), false);
+
+        let mut parts = BTreeMap::new();
+        let mut has_rule = false;
         for (index, text) in policy.lines().enumerate() {
-            if !text.trim().is_empty() && !text.trim().starts_with('#') {
-                let mut values = values(text);
-                let kind = values.remove(0);
-                let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
-                check_line(&model, &kind, &values).map_err(bad)?;
-                let key = if model.is_by_subject { part_of(&values[0]) } else { 0 };
-                parts.entry(key).or_insert_with(|| model.casbin.clone()).add_policy(&kind, &kind, values);
-                has_rule |= kind == "p";
+            if text.trim().is_empty() || text.trim().starts_with('#') {
+                continue;
             }
+
+            let mut values = values(text);
+            let kind = values.remove(0);
+            let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
+            check_line(&model, &kind, &values).map_err(bad)?;
+
+            let key = if model.is_by_subject { part_of(&values[0]) } else { 0 };
+            let part = parts.entry(key).or_insert_with(|| model.casbin.clone());
+            part.add_policy(&kind, &kind, values);
+            has_rule |= kind == "p";
         }
         if !has_rule {
             return Err(BadPolicy::NoRule);
         }
-        let enforcers = parts.into_iter().map(|(key, part)| Ok((key, enforcer(part).map_err(bad_model)?)));
-        Ok(Rules { enforcers: enforcers.collect::<Result<_, _>>()?, is_by_subject: model.is_by_subject })
+
+        let mut enforcers = BTreeMap::new();
+        for (key, part) in parts {
+            enforcers.insert(key, enforcer(part).map_err(bad_model)?);
+        }
+        Ok(Rules { enforcers, is_by_subject: model.is_by_subject })
     }
 
     /// A matcher that fails allows nothing.
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let Some(enforcer) = self.enforcers.get(&if self.is_by_subject { part_of(subject) } else { 0 }) else {
-            return false;
-        };
+        let key = if self.is_by_subject { part_of(subject) } else { 0 };
+        let Some(enforcer) = self.enforcers.get(&key) else { return false };
+
         let is_any = object == ANY_TOPIC;
-        enforcer.enforce((subject, if is_any { CLUSTER } else { object }, action.name(), is_any)).unwrap_or(false)
+        let object = if is_any { CLUSTER } else { object };
+        enforcer.enforce((subject, object, action.name(), is_any)).unwrap_or(false)
     }
 }
 
@@ -67,26 +78,39 @@ fn part_of(subject: &str) -> u8 {
 
 fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
     match kind {
-        "p" if values.len() != model.names.len() => {
-            let (has, wants, names) = (values.len(), model.names.len(), model.names.join(", "));
-            Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"))
-        }
-        "p" => {
-            model.actions.iter().try_for_each(|at| check_action(&values[*at]))?;
-            model.prefixes.iter().try_for_each(|at| check_prefix(&values[*at]))?;
-            let effect = model.names.iter().position(|name| name == "eft").map(|at| &*values[at]);
-            if let Some(effect) = effect.filter(|effect| !model.effects.contains(effect)) {
-                return Err(format!(
-                    "this model ignores the effect {effect:?}, expected {}",
-                    model.effects.join(" or ")
-                ));
-            }
-            model.patterns.iter().try_for_each(|at| add_pattern(&values[*at]))
-        }
+        "p" => check_rule(model, values),
         "g" if model.has_roles && values.len() == 2 => Ok(()),
         "g" if model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
         _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
     }
+}
+
+fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
+    let has = values.len();
+    let wants = model.names.len();
+    if has != wants {
+        let names = model.names.join(", ");
+        return Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"));
+    }
+
+    for &at in &model.actions {
+        check_action(&values[at])?;
+    }
+    for &at in &model.prefixes {
+        check_prefix(&values[at])?;
+    }
+
+    let effect = model.names.iter().position(|name| name == "eft").map(|at| &*values[at]);
+    if let Some(effect) = effect
+        && !model.effects.contains(&effect)
+    {
+        return Err(format!("this model ignores the effect {effect:?}, expected {}", model.effects.join(" or ")));
+    }
+
+    for &at in &model.patterns {
+        add_pattern(&values[at])?;
+    }
+    Ok(())
 }
 
 /// `*-public` would match everything.
@@ -107,15 +131,18 @@ fn check_action(name: &str) -> Result<(), String> {
 
 /// The values of a line, separated by commas. A value in quotes may contain commas.
 fn values(line: &str) -> Vec<String> {
-    let (mut values, mut rest) = (Vec::new(), Some(line.trim()));
-    while let Some(line) = rest {
-        let quoted = line.trim_start().strip_prefix('"').and_then(|line| line.split_once('"'));
-        let (value, after) = quoted.unwrap_or(("", line));
-        let (plain, next) = after.split_once(',').map_or((after, None), |(plain, next)| (plain, Some(next)));
-        values.push(value.to_owned() + plain.trim());
+    let mut values = Vec::new();
+    let mut rest = line.trim();
+    loop {
+        let in_quotes = rest.trim_start().strip_prefix('"').and_then(|text| text.split_once('"'));
+        let (quoted, after) = in_quotes.unwrap_or(("", rest));
+        let Some((unquoted, next)) = after.split_once(',') else {
+            values.push(quoted.to_owned() + after.trim());
+            return values;
+        };
+        values.push(quoted.to_owned() + unquoted.trim());
         rest = next;
     }
-    values
 }
 
 #[cfg(test)]
@@ -170,7 +197,8 @@ pub mod tests {
             let model = MODEL.replace("r.sub == p.sub && r.obj == p.obj && r.act == p.act", matcher);
             allows(&Rules::read(&model, policy).unwrap(), subject, Produce, object)
         };
-        let (or, rule) = ("r.sub == \"root\" || r.sub == p.sub && r.obj != p.obj", "p, web, secret, any");
+        let or = "r.sub == \"root\" || r.sub == p.sub && r.obj != p.obj";
+        let rule = "p, web, secret, any";
         assert!(matches(or, rule, "root", "secret") && matches(or, rule, "web", "orders"));
         assert!(!matches(or, rule, "web", "secret") && !matches(or, rule, "ann", "orders"));
         let not = "!(r.sub == p.sub || r.sub == 'ann') && keyMatch(r.obj, p.obj)";

@@ -190,9 +190,9 @@ pub struct Quick {
 pub enum Shape {
     /// One call per record
     Unary,
-    /// A stream of requests and a stream of answers
+    /// A stream of requests and a stream of responses
     Stream,
-    /// A stream of answers
+    /// A stream of responses
     Consume,
 }
 

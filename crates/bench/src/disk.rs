@@ -15,6 +15,7 @@ pub fn run(args: &Disk) -> Result<Figures, BenchError> {
     let file = tempfile::tempfile_in(&args.dir).map_err(io(failed()))?;
     let record = value(args.size);
     let end = if args.prewritten { PREWRITTEN_BYTES.max(args.size.into()) } else { u64::MAX };
+
     if args.prewritten {
         let zeros = vec![0; 1 << 20];
         for at in (0..end).step_by(zeros.len()) {
@@ -22,9 +23,10 @@ pub fn run(args: &Disk) -> Result<Figures, BenchError> {
         }
         file.sync_all().map_err(io(failed()))?;
     }
+
     let mut recorder = Recorder::start(WARM_UP, args.seconds);
     let mut at = 0;
-    while recorder.goes_on() {
+    while recorder.is_running() {
         let made = Instant::now();
         file.write_all_at(&record, at).map_err(io(failed()))?;
         file.sync_data().map_err(io(failed()))?;

@@ -24,6 +24,7 @@ pub fn run(args: &Calls) -> Result<Figures, BenchError> {
         let client = LogClient::new(endpoint.connect().await?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
+
         let recorder = Recorder::start(args.warm_up, args.seconds);
         let recorder = match args.shape {
             Shape::Unary => unary(client, args, recorder).await,
@@ -43,11 +44,14 @@ fn request(args: &Calls) -> ProduceRequest {
 }
 
 async fn unary(client: Client, args: &Calls, mut all: Recorder) -> Result<Recorder, tonic::Status> {
-    let ((records, bytes), mut tasks) = (call_holds(args), Vec::new());
+    let (records, bytes) = records_and_bytes(args);
+    let mut tasks = Vec::new();
     for _ in 0..args.in_flight {
-        let (mut client, request, mut recorder) = (client.clone(), request(args), all.clone());
+        let mut client = client.clone();
+        let request = request(args);
+        let mut recorder = all.clone();
         tasks.push(tokio::spawn(async move {
-            while recorder.goes_on() {
+            while recorder.is_running() {
                 let made = Instant::now();
                 client.produce(request.clone()).await?;
                 recorder.call(made, records, bytes);
@@ -55,6 +59,7 @@ async fn unary(client: Client, args: &Calls, mut all: Recorder) -> Result<Record
             Ok::<_, tonic::Status>(recorder)
         }));
     }
+
     for task in tasks {
         all.add(&task.await.expect("no task panics")?);
     }
@@ -65,17 +70,25 @@ async fn stream(mut client: Client, args: &Calls, mut recorder: Recorder) -> Res
     let (requests, requested) = mpsc::channel(1);
     let window = Arc::new(Semaphore::new(args.in_flight as usize));
     let (made, mut unanswered) = mpsc::unbounded_channel();
-    let mut answers = client.produce_stream(ReceiverStream::new(requested)).await?.into_inner();
-    let (request, going) = (request(args), recorder.clone());
+    let mut responses = client.produce_stream(ReceiverStream::new(requested)).await?.into_inner();
+
+    let request = request(args);
+    let timer = recorder.clone();
     tokio::spawn(async move {
         while let Ok(permit) = window.clone().acquire_owned().await
-            && going.goes_on()
-            && made.send((Instant::now(), permit)).is_ok()
-            && requests.send(request.clone()).await.is_ok()
-        {}
+            && timer.is_running()
+        {
+            if made.send((Instant::now(), permit)).is_err() {
+                return;
+            }
+            if requests.send(request.clone()).await.is_err() {
+                return;
+            }
+        }
     });
-    let (records, bytes) = call_holds(args);
-    while answers.message().await?.is_some() {
+
+    let (records, bytes) = records_and_bytes(args);
+    while responses.message().await?.is_some() {
         let Some((made, _permit)) = unanswered.recv().await else { break };
         recorder.call(made, records, bytes);
     }
@@ -86,16 +99,16 @@ async fn stream(mut client: Client, args: &Calls, mut recorder: Recorder) -> Res
 async fn consume(mut client: Client, args: &Calls, mut recorder: Recorder) -> Result<Recorder, tonic::Status> {
     // The echo server uses `max_bytes` as the size of a record.
     let request = ConsumeRequest { max_records: args.batch, max_bytes: args.size, ..ConsumeRequest::default() };
-    let mut answers = client.consume_stream(request).await?.into_inner();
-    while recorder.goes_on() {
+    let mut responses = client.consume_stream(request).await?.into_inner();
+    while recorder.is_running() {
         let made = Instant::now();
-        let Some(answer) = answers.message().await? else { break };
-        let bytes = answer.records.iter().map(|record| record.value.len() as u64).sum();
-        recorder.call(made, answer.records.len() as u64, bytes);
+        let Some(response) = responses.message().await? else { break };
+        let bytes = response.records.iter().map(|record| record.value.len() as u64).sum();
+        recorder.call(made, response.records.len() as u64, bytes);
     }
     Ok(recorder)
 }
 
-fn call_holds(args: &Calls) -> (u64, u64) {
+fn records_and_bytes(args: &Calls) -> (u64, u64) {
     (args.batch.into(), u64::from(args.batch) * u64::from(args.size))
 }

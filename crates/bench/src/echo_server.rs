@@ -26,12 +26,14 @@ pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// Prints its address, and serves until its stdin closes, so that it never outlives the process that started it.
 pub fn run() -> Result<(), BenchError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(io("tokio"))?;
+
     let (ended, end) = oneshot::channel::<()>();
     std::thread::spawn(move || {
         // The content does not matter.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         drop(ended);
     });
+
     let served = runtime.block_on(async {
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(io("listen on 127.0.0.1"))?;
         println!("{}", listener.local_addr().map_err(io("its own address"))?);
@@ -55,29 +57,29 @@ pub fn run() -> Result<(), BenchError> {
 
 struct Echo;
 
-type Answers<M> = Pin<Box<dyn Stream<Item = Result<M, Status>> + Send>>;
+type Responses<M> = Pin<Box<dyn Stream<Item = Result<M, Status>> + Send>>;
 
-/// An answer of the same size as the log's.
-fn answer(request: &ProduceRequest) -> ProduceResponse {
+/// A response of the same size as the log's.
+fn response(request: &ProduceRequest) -> ProduceResponse {
     let count = (request.records.len() as u32).max(1);
     ProduceResponse { offset: 1_000_000, count, ..ProduceResponse::default() }
 }
 
 #[tonic::async_trait]
 impl Log for Echo {
-    type ConsumeStreamStream = Answers<ConsumeResponse>;
-    type ProduceStreamStream = Answers<ProduceResponse>;
+    type ConsumeStreamStream = Responses<ConsumeResponse>;
+    type ProduceStreamStream = Responses<ProduceResponse>;
 
     async fn produce(&self, request: Request<ProduceRequest>) -> Result<Response<ProduceResponse>, Status> {
-        Ok(Response::new(answer(request.get_ref())))
+        Ok(Response::new(response(request.get_ref())))
     }
 
     async fn produce_stream(
         &self,
         request: Request<Streaming<ProduceRequest>>,
     ) -> Result<Response<Self::ProduceStreamStream>, Status> {
-        let answers = request.into_inner().map(|request| request.map(|request| answer(&request)));
-        Ok(Response::new(Box::pin(answers)))
+        let responses = request.into_inner().map(|request| request.map(|request| response(&request)));
+        Ok(Response::new(Box::pin(responses)))
     }
 
     async fn consume(&self, _: Request<ConsumeRequest>) -> Result<Response<ConsumeResponse>, Status> {
@@ -98,10 +100,10 @@ impl Log for Echo {
             ..Record::default()
         };
         // Builds each message when it is requested, as the node does.
-        let answers = stream::repeat_with(move || {
+        let responses = stream::repeat_with(move || {
             Ok(ConsumeResponse { records: vec![record.clone(); max_records as usize], ..Default::default() })
         });
-        Ok(Response::new(Box::pin(answers)))
+        Ok(Response::new(Box::pin(responses)))
     }
 
     async fn register_producer(

@@ -21,7 +21,7 @@ pub struct Figures {
     pub server_cpu_us: Option<f64>,
 }
 
-/// Records the calls of a client that waits for its answers: first the warm-up, then the measurement.
+/// Records the calls of a client that waits for its responses: first the warm-up, then the measurement.
 #[derive(Debug, Clone)]
 pub struct Recorder {
     warm_until: Instant,
@@ -40,11 +40,11 @@ impl Recorder {
     }
 
     /// Whether the client should make another call.
-    pub fn goes_on(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         Instant::now() < self.until
     }
 
-    /// Records a call that has just been answered. Answers after the end are ignored, and so is their time.
+    /// Records a call that has just been answered. Responses after the end are ignored, and so is their time.
     pub fn call(&mut self, made: Instant, records: u64, value_bytes: u64) {
         let now = Instant::now();
         if now < self.warm_until {
@@ -94,7 +94,7 @@ mod tests {
         let made = Instant::now();
         let mut warming = Recorder::start(hour, hour);
         warming.call(made, 3, 30);
-        assert!(warming.goes_on());
+        assert!(warming.is_running());
         assert_eq!((warming.figures().records, warming.figures().warm_up_records), (0, 3));
         let mut counting = Recorder::start(Duration::ZERO, hour);
         counting.call(made, 7200, 7_200_000_000);
@@ -102,7 +102,7 @@ mod tests {
         assert_eq!((figures.records, figures.records_per_s, figures.mb_per_s), (7200, 2.0, 2.0));
         let mut over = Recorder::start(Duration::ZERO, Duration::ZERO);
         over.call(made, 1, 1);
-        assert!(!over.goes_on());
+        assert!(!over.is_running());
         assert_eq!(over.figures().records, 0);
     }
 

@@ -16,8 +16,8 @@ use std::process::{Command, ExitCode};
 const SIZE: u32 = 1024;
 /// So many records let both libraries fill their batches, which have about 1 MB by default.
 const IN_FLIGHT: u32 = 4096;
-/// An idempotent producer of librdkafka 2.0 waits for the answer to a large batch before it sends the next one to this
-/// partition. With so many partitions, both libraries have all their records in flight.
+/// An idempotent producer of librdkafka 2.0 waits for the response to a large batch before it sends the next one to
+/// this partition. With so many partitions, both libraries have all their records in flight.
 const PARTITIONS: u32 = 8;
 /// How many records a waiting reader gets in a round.
 const AWAITED: u32 = 500;
@@ -43,7 +43,8 @@ type Round = BTreeMap<(Work, Side), Figures>;
 pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
     let programs = Programs::find(&args.common.seedlog)?;
     let mut machine = Machine::inspect(&args.common.dir, &programs)?;
-    let (mut rounds, mut batches) = (Vec::new(), Vec::new());
+    let mut rounds = Vec::new();
+    let mut batches = Vec::new();
     for number in 0..args.common.rounds {
         eprintln!("round {} of {}", number + 1, args.common.rounds);
         let (round, records_in_a_batch) = measure(args, &programs, number)?;
@@ -77,24 +78,27 @@ pub fn run(args: &Kafka) -> Result<ExitCode, BenchError> {
 fn measure(args: &Kafka, programs: &Programs, number: u32) -> Result<(Round, [f64; 2]), BenchError> {
     let dir = files::scratch(&args.common.dir)?;
     let nodes = Server::cluster(programs, dir.path())?;
+
     let mut topics = BTreeMap::new();
     let broker = args.broker.as_ref().map(|addr| (Side::Broker, addr, &args.set[..]));
-    for (side, addr, settings) in
-        [Side::Grpc, Side::Librdkafka].map(|side| (side, &nodes.addr, &[][..])).into_iter().chain(broker)
-    {
+    let on_nodes = [Side::Grpc, Side::Librdkafka].map(|side| (side, &nodes.addr, &[][..]));
+    for (side, addr, settings) in on_nodes.into_iter().chain(broker) {
         for partitions in [1, PARTITIONS] {
             let name = format!("seedlog-bench-{}-{number}-{}", std::process::id(), topics.len());
             topics.insert((side, partitions), Topic::create(args, addr, settings, name, partitions)?);
         }
     }
+
     let turn = |work: Work, side: Side, records: u32| {
-        let topic = &topics[&match (work, side) {
+        let key = match (work, side) {
             (Work::Writing, _) => (side, PARTITIONS),
             // Both readers get the same batches, and both waiting readers have the same writer.
             (Work::Reading | Work::Waiting, Side::Grpc) => (Side::Librdkafka, 1),
             _ => (side, 1),
-        }];
-        let _writer = (work == Work::Waiting).then(|| topic.stamp()).transpose()?;
+        };
+        let topic = &topics[&key];
+        let _writer = if work == Work::Waiting { Some(topic.stamp()?) } else { None };
+
         let mut client = match (work, side) {
             (Work::Writing | Work::WritingOnePartition, Side::Grpc) => {
                 topic.library(programs, "producer", IN_FLIGHT, records)
@@ -111,25 +115,31 @@ fn measure(args: &Kafka, programs: &Programs, number: u32) -> Result<(Round, [f6
         };
         if side == Side::Broker { finished(&mut client) } else { nodes.measured(&mut client) }
     };
+
     let mut sides = vec![Side::Grpc, Side::Librdkafka];
     sides.extend(args.broker.as_ref().map(|_| Side::Broker));
     // Each client leaves the disk in a different state for the next one.
     let first = number as usize % sides.len();
     sides.rotate_left(first);
+
     let mut round = Round::new();
     for work in [Work::Writing, Work::WritingOnePartition, Work::Reading, Work::Waiting] {
         if work != Work::Waiting {
             // Not measured: the nodes fill their caches, and get their memory from the system.
-            sides.iter().try_for_each(|side| turn(work, *side, args.records / 4).map(drop))?;
+            for side in &sides {
+                turn(work, *side, args.records / 4)?;
+            }
         }
         for side in &sides {
             round.insert((work, *side), turn(work, *side, args.records)?);
         }
     }
+
     let client = TopicsClient::connect(&nodes.addr)?;
     let [one, other] =
         [Side::Grpc, Side::Librdkafka].map(|side| client.records_in_a_batch(&topics[&(side, PARTITIONS)].name));
-    drop((client, topics));
+    drop(client);
+    drop(topics);
     nodes.terminate()?;
     Ok((round, [one?, other?]))
 }
@@ -211,8 +221,10 @@ fn label((work, side): (Work, Side), args: &Kafka) -> String {
 /// Each aim divides a figure of librdkafka on the nodes by that of another side in the same round.
 fn aims(rounds: &[Round]) -> Vec<Aim> {
     type Value = fn(&Figures) -> Option<f64>;
-    let (rate, cpu, p50): (Value, Value, Value) =
-        (|it| Some(it.records_per_s), |it| it.server_cpu_us, |it| Some(it.p50_us));
+    let rate: Value = |figures| Some(figures.records_per_s);
+    let cpu: Value = |figures| figures.server_cpu_us;
+    let p50: Value = |figures| Some(figures.p50_us);
+
     use {Side::*, Wanted::*, Work::*};
     let rows = [
         ("rate of writing, against the Rust library", AtLeast(0.9), Writing, Grpc, rate),

@@ -42,7 +42,8 @@ pub struct Appends {
 
 impl Large {
     pub fn aims(&self) -> Vec<Aim> {
-        let (cold, killed) = (self.opened_cold.clone(), self.opened_after_kill.clone());
+        let cold = self.opened_cold.clone();
+        let killed = self.opened_after_kill.clone();
         let appends = self.appends.iter().map(|round| round.large_1.p50_us / round.small_1.p50_us).collect();
         vec![
             Aim::new("opening the large log, not in the page cache, seconds", Wanted::AtMost(1.0), cold),
@@ -54,12 +55,15 @@ impl Large {
 }
 
 pub fn run(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Large, BenchError> {
-    let (free, needed) = (free_bytes(scratch.path())?, args.large_bytes + SMALL_BYTES + SPARE_BYTES);
+    let free = free_bytes(scratch.path())?;
+    let needed = args.large_bytes + SMALL_BYTES + SPARE_BYTES;
     if free < needed {
         return Err(BenchError::NoRoom { dir: scratch.path().to_owned(), free, needed });
     }
+
     let small = build(args, programs, scratch.path().join("small"), SMALL_BYTES)?;
     let large = build(args, programs, scratch.path().join("large"), args.large_bytes)?;
+
     let mut measured = Large { bytes: args.large_bytes, ..Large::default() };
     for number in 1..=args.common.rounds {
         eprintln!("large log, round {number} of {}", args.common.rounds);
@@ -73,6 +77,7 @@ pub fn run(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Large, 
         drop(open(&large, &mut measured.opened_warm)?);
         let large_node = open(&large, &mut measured.opened_after_kill)?;
         let small_node = Server::node(programs, &small)?;
+
         let append = |node: &Server, in_flight, shape| {
             let load = Load { shape, in_flight, size: args.size, batch: 1, seconds: args.seconds };
             node.measured(&mut load.seedlog(programs, &node.addr))
@@ -89,6 +94,7 @@ pub fn run(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Large, 
         let (small_1, large_1) = both(1, Shape::Unary)?;
         let (small_64, large_64) = both(64, Shape::Stream)?;
         measured.appends.push(Appends { small_1, large_1, small_64, large_64 });
+
         small_node.terminate()?;
         large_node.terminate()?;
     }
@@ -100,6 +106,7 @@ fn build(args: &Run, programs: &Programs, dir: PathBuf, bytes: u64) -> Result<Pa
     eprintln!("writing a log of {} MB", bytes / 1_000_000);
     std::fs::create_dir(&dir).map_err(io(dir.display()))?;
     let node = Server::node(programs, &dir)?;
+
     let singles = SINGLES.min(bytes / 2 / u64::from(args.size));
     let batched = bytes.saturating_sub(singles * u64::from(args.size)) / u64::from(BATCH_RECORD_BYTES);
     fill(programs, &node.addr, batched.max(1), BATCH_RECORD_BYTES, BATCH)?;

@@ -32,6 +32,7 @@ impl Machine {
         if matches!(file_system.as_str(), "tmpfs" | "ramfs") {
             return Err(BenchError::NoDisk { dir: dir.to_owned(), kind: file_system });
         }
+
         let cpu = read("/proc/cpuinfo");
         let cpu = cpu.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or("unknown");
         Ok(Machine {

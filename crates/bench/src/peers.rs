@@ -56,10 +56,8 @@ pub fn run(args: &Peers) -> Result<ExitCode, BenchError> {
         crate::page::put(path, "peers", &text)?;
     }
     if let Some(path) = &args.json {
-        files::write_json(
-            path,
-            &Raw { machine: &machine, rounds: rounds.iter().map(labelled).collect(), aims: &aims },
-        )?;
+        let rounds = rounds.iter().map(labelled).collect();
+        files::write_json(path, &Raw { machine: &machine, rounds, aims: &aims })?;
     }
     Ok(exit_code(&aims, args.common.strict))
 }
@@ -85,6 +83,7 @@ fn measure(
     let (most, with_most) = &MOST_IN_FLIGHT;
     let writes = writes.chain(turned(with_most, round).map(|what| (Some(*most), what)));
     let tails = turned(&What::TAILS, round).map(|what| (None, what));
+
     for (in_flight, what) in writes.chain(tails) {
         let point = Point { size, in_flight, what };
         match running.measure(programs, point, args.seconds) {

@@ -103,7 +103,7 @@ impl Server {
         })
     }
 
-    /// Starts Redis with an append-only file that is synced before each answer, and without snapshots.
+    /// Starts Redis with an append-only file that is synced before each response, and without snapshots.
     pub fn redis(program: &Path, dir: &Path) -> Result<Server, BenchError> {
         // Redis cannot choose a free port itself.
         let port = free_ports(&[0])?;
@@ -132,6 +132,7 @@ impl Server {
                 let _ = sender.send(line);
             }
         });
+
         let deadline = started + READY_MAX;
         loop {
             match lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
@@ -180,7 +181,7 @@ impl Server {
 
     /// # Errors
     /// If the server has ended.
-    pub fn still_runs(&mut self) -> Result<(), BenchError> {
+    pub fn check_running(&mut self) -> Result<(), BenchError> {
         match self.child.try_wait().map_err(io(self.program.clone()))? {
             Some(status) => Err(self.ended(status)),
             None => Ok(()),
@@ -221,6 +222,7 @@ pub fn measured(servers: &[Server], client: &mut Command) -> Result<Figures, Ben
     let cpu = || servers.iter().flat_map(|server| &server.pids).map(|pid| cpu(*pid)).sum::<Option<Duration>>();
     let before = cpu();
     let mut figures: Figures = finished(client)?;
+
     let records = figures.records + figures.warm_up_records;
     let used = before.zip(cpu()).filter(|_| records > 0).map(|(before, after)| after.saturating_sub(before));
     figures.server_cpu_us = used.map(|used| used.as_secs_f64() * 1e6 / records as f64);
@@ -229,9 +231,11 @@ pub fn measured(servers: &[Server], client: &mut Command) -> Result<Figures, Ben
 
 /// The processor time of a process, user and system. `None` if the system does not provide it.
 fn cpu(pid: u32) -> Option<Duration> {
+    let pid = pid.try_into().ok()?;
     let mut id = 0;
     // SAFETY: the call only fills in `id`.
-    (unsafe { libc::clock_getcpuclockid(pid.try_into().ok()?, &mut id) } == 0).then(|| clock(id))?
+    let status = unsafe { libc::clock_getcpuclockid(pid, &mut id) };
+    if status == 0 { clock(id) } else { None }
 }
 
 /// The time of a clock of the system. `None` if there is no such clock.
@@ -268,7 +272,13 @@ pub fn free_ports(distances: &[u16]) -> Result<u16, BenchError> {
         }
         Ok(first)
     };
-    (1..TRIES).fold(try_once(), |found, _| found.or_else(|_| try_once())).map_err(io("free ports on 127.0.0.1"))
+
+    for _ in 1..TRIES {
+        if let Ok(port) = try_once() {
+            return Ok(port);
+        }
+    }
+    try_once().map_err(io("free ports on 127.0.0.1"))
 }
 
 /// Runs a program to its end, and returns its stdout.

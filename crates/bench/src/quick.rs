@@ -11,8 +11,8 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// How far a count may be from the stored one, in both directions. The order in which tasks wake changes it by up to 3
-/// % between runs. Another compiler or libc changes it more.
+/// How far a count may be from the stored one, in both directions. The order in which tasks wake changes it by up to
+/// 3 % between runs. Another compiler or libc changes it more.
 const TOLERANCE: f64 = 0.10;
 const SIZE: u32 = 1024;
 
@@ -44,6 +44,7 @@ pub fn run(args: &Quick) -> Result<ExitCode, BenchError> {
     if args.update {
         std::fs::write(&args.figures, kept(&counted)).map_err(io(args.figures.display()))?;
     }
+
     let before = std::fs::read_to_string(&args.figures).map_err(io(args.figures.display()))?;
     let (table, worse) = compare(&parse(&before), &counted);
     print!("{table}");
@@ -59,12 +60,14 @@ fn count(args: &Quick, dir: &Path) -> Result<Counts, BenchError> {
     command.arg(format!("--vgdb-prefix={}", dir.join("vgdb").display())).arg(&args.seedlog);
     let traces: &[&str] = if args.traces { &["--otlp-endpoint", "http://127.0.0.1:1"] } else { &[] };
     let node = Server::node_as(command, &dir.join("node"), traces)?;
+
     let gdb = |what: &str| {
         let mut command = Command::new("vgdb");
         command.arg(format!("--vgdb-prefix={}", dir.join("vgdb").display()));
         command.arg(format!("--pid={}", node.pid())).arg(what);
         succeeded(&mut command)
     };
+
     let mut counts = Counts::new();
     for (number, load) in LOADS.iter().enumerate() {
         eprintln!("{}, {} records", load.name, load.records);
@@ -73,6 +76,7 @@ fn count(args: &Quick, dir: &Path) -> Result<Counts, BenchError> {
         gdb("zero")?;
         finished(&mut client(&programs, &node.addr, load, load.records))?;
         gdb("dump")?;
+
         let dump = out.with_extension(format!("out.{}", number + 1));
         let text = std::fs::read_to_string(&dump).map_err(io(dump.display()))?;
         let total = total(&text).ok_or_else(|| BenchError::Unexpected {

@@ -82,7 +82,8 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
 /// Measures each point once, with new servers and files. Points that are compared follow each other.
 fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, BenchError> {
     let fresh = files::scratch(scratch.path())?;
-    let (node_dir, redis_dir) = (fresh.path().join("node"), files::new_dir(fresh.path(), "redis")?);
+    let node_dir = fresh.path().join("node");
+    let redis_dir = files::new_dir(fresh.path(), "redis")?;
     let echo = Server::echo(programs)?;
     let node = Server::node(programs, &node_dir)?;
     let tls_dir = fresh.path().join("tls");
@@ -113,13 +114,23 @@ fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, Be
         round.insert(point, figures);
         Ok(())
     };
-    [SyncGrown, SyncPrewritten, EchoUnary1, SeedlogUnary1, Redis1].into_iter().try_for_each(&mut measure)?;
-    [EchoUnary64, SeedlogUnary64].into_iter().try_for_each(&mut measure)?;
-    [EchoStream64, SeedlogStream64, SeedlogTlsStream64, Redis64].into_iter().try_for_each(&mut measure)?;
+    for point in [SyncGrown, SyncPrewritten, EchoUnary1, SeedlogUnary1, Redis1] {
+        measure(point)?;
+    }
+    for point in [EchoUnary64, SeedlogUnary64] {
+        measure(point)?;
+    }
+    for point in [EchoStream64, SeedlogStream64, SeedlogTlsStream64, Redis64] {
+        measure(point)?;
+    }
     // Before the batches, so that the tail reads entries with one record each.
     fill(programs, &node.addr, READ_FROM, args.size, 1)?;
-    [EchoConsume, SeedlogConsume].into_iter().try_for_each(&mut measure)?;
-    [EchoBatch, SyncBatches, SeedlogBatch, SeedlogTlsBatch].into_iter().try_for_each(&mut measure)?;
+    for point in [EchoConsume, SeedlogConsume] {
+        measure(point)?;
+    }
+    for point in [EchoBatch, SyncBatches, SeedlogBatch, SeedlogTlsBatch] {
+        measure(point)?;
+    }
     Ok(round)
 }
 

@@ -132,7 +132,8 @@ mod tests {
     #[test]
     fn a_row_holds_medians_and_the_spread_of_rate_and_p50() {
         let figures = |records_per_s, p50_us| Figures { records_per_s, p50_us, ..Figures::default() };
-        let (one, other) = (figures(100.0, 7.0), figures(200.0, 8.0));
+        let one = figures(100.0, 7.0);
+        let other = figures(200.0, 8.0);
         assert_eq!(row(&[&one, &other]), "150 (100..200) | 0.00 | 7.50 (7.00..8.00) | 0.00 | 0.00 | -");
     }
 }

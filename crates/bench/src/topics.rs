@@ -31,7 +31,9 @@ pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
         rounds.waiting_tails()?;
     }
     machine.inspect_again();
-    let (machine, table) = (machine.summary(), table::aims(&rounds.aims));
+
+    let machine = machine.summary();
+    let table = table::aims(&rounds.aims);
     let text = format!("{machine}.\n{} rounds; medians, in brackets least and most.\n\n{table}", args.common.rounds);
     print!("{text}");
     if let Some(path) = &args.page {
@@ -88,6 +90,7 @@ impl Rounds<'_> {
         write(&TopicsClient::connect(&node.addr)?)?;
         let written_mib = memory_mib(&node)?;
         node.terminate()?;
+
         let node = Server::node(&self.programs, dir.path())?;
         // What the node does in the background after a start counts, too.
         std::thread::sleep(self.args.seconds);
@@ -102,13 +105,16 @@ impl Rounds<'_> {
         let partitions = client.create(TAILED_TOPICS, TAILS)?;
         client.produce(&partitions)?;
         let before = self.rate(&node, 1, 1)?;
+
         // Each tail gets a record before the measurement and one after it, so it has waited in between.
         let mut tails = client.tails(&partitions)?;
         client.receive(&mut tails)?;
         let with_tails = self.rate(&node, 1, 1)?;
         client.produce(&partitions)?;
         client.receive(&mut tails)?;
-        drop((client, tails));
+        drop(client);
+        drop(tails);
+
         let without = before.midpoint(self.rate(&node, 1, 1)?);
         let what = "single records with 1,000 waiting tails on other topics, against none";
         self.note(what, Wanted::AtLeast(0.9), with_tails / without);

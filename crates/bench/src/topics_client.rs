@@ -14,7 +14,7 @@ use tonic::{Status, Streaming};
 
 const CALLS_IN_FLIGHT: usize = 64;
 const TAILS_PER_CONNECTION: usize = 50;
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The name of a topic, and the number of one of its partitions.
 pub type Partition = (String, u32);
@@ -31,7 +31,7 @@ pub struct TopicsClient {
 impl TopicsClient {
     pub fn connect(addr: &str) -> Result<TopicsClient, BenchError> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(io("tokio"))?;
-        let endpoint = Endpoint::from_shared(format!("http://{addr}"))?.tcp_nodelay(true).timeout(ANSWER_MAX);
+        let endpoint = Endpoint::from_shared(format!("http://{addr}"))?.tcp_nodelay(true).timeout(RESPONSE_TIMEOUT);
         let channel = runtime.block_on(endpoint.connect())?;
         Ok(TopicsClient { runtime, endpoint, channel })
     }
@@ -39,7 +39,8 @@ impl TopicsClient {
     /// Creates `topics` topics that have `partitions` partitions together.
     pub fn create(&self, topics: u32, partitions: u32) -> Result<Vec<Partition>, BenchError> {
         let created = self.call_all((0..topics).map(async |number| {
-            let (topic, count) = (format!("idle-{number}"), (partitions + number) / topics);
+            let topic = format!("idle-{number}");
+            let count = (partitions + number) / topics;
             let settings = Some(TopicChange { partitions: Some(count), ..TopicChange::default() });
             let request = CreateTopicRequest { topic: topic.clone(), settings };
             AdminServiceClient::new(self.channel.clone()).create_topic(request).await?;
@@ -51,7 +52,8 @@ impl TopicsClient {
     /// Appends one empty record to each partition.
     pub fn produce(&self, partitions: &[Partition]) -> Result<(), BenchError> {
         let produced = self.call_all(partitions.iter().map(async |(topic, partition)| {
-            let (record, partition) = (Some(Record::default()), Some(*partition));
+            let record = Some(Record::default());
+            let partition = Some(*partition);
             let request = ProduceRequest { record, topic: topic.clone(), partition, ..ProduceRequest::default() };
             LogClient::new(self.channel.clone()).produce(request).await
         }));
@@ -64,7 +66,8 @@ impl TopicsClient {
         for partitions in partitions.chunks(TAILS_PER_CONNECTION) {
             let client = LogClient::new(self.runtime.block_on(self.endpoint.connect())?);
             tails.extend(self.call_all(partitions.iter().map(async |(topic, partition)| {
-                let (topic, partition) = (topic.clone(), Some(*partition));
+                let topic = topic.clone();
+                let partition = Some(*partition);
                 let request = ConsumeRequest { topic, partition, ..ConsumeRequest::default() };
                 Ok(client.clone().consume_stream(request).await?.into_inner())
             }))?);
@@ -75,8 +78,10 @@ impl TopicsClient {
     /// Waits until each tail has its next record.
     pub fn receive(&self, tails: &mut [Tail]) -> Result<(), BenchError> {
         let received = self.call_all(tails.iter_mut().map(async |tail| {
-            let answer = tokio::time::timeout(ANSWER_MAX, tail.message()).await.unwrap_or(Ok(None))?;
-            answer.and_then(|answer| answer.record).ok_or_else(|| Status::unknown("a tail did not get its record"))
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, tail.message()).await.unwrap_or(Ok(None))?;
+            response
+                .and_then(|response| response.record)
+                .ok_or_else(|| Status::unknown("a tail did not get its record"))
         }));
         received.map(drop)
     }
@@ -88,10 +93,13 @@ impl TopicsClient {
             let described = AdminServiceClient::new(self.channel.clone()).describe_topic(describe).await?.into_inner();
             let end = described.topic.and_then(|topic| Some(topic.partitions.first()?.next_offset)).unwrap_or(0);
             let mut client = LogClient::new(self.channel.clone());
+
             // The batches from the last one to the first: the first offset of a batch names the one before it.
-            let (mut offset, mut batches) = (end, 0_u32);
+            let mut offset = end;
+            let mut batches = 0_u32;
             while offset > 0 {
-                let (topic, partition) = (topic.to_owned(), Some(0));
+                let topic = topic.to_owned();
+                let partition = Some(0);
                 let request = ConsumeRequest {
                     topic,
                     partition,
@@ -100,8 +108,9 @@ impl TopicsClient {
                     batches: true,
                     ..ConsumeRequest::default()
                 };
-                let answer = client.consume(request).await?.into_inner();
-                offset = answer.batches.first().ok_or_else(|| Status::unknown("an answer has no batch"))?.first_offset;
+                let response = client.consume(request).await?.into_inner();
+                offset =
+                    response.batches.first().ok_or_else(|| Status::unknown("an answer has no batch"))?.first_offset;
                 batches += 1;
             }
             Ok::<_, Status>(end as f64 / f64::from(batches))
@@ -113,7 +122,7 @@ impl TopicsClient {
         &self,
         calls: impl Iterator<Item: Future<Output = Result<T, Status>>>,
     ) -> Result<Vec<T>, BenchError> {
-        let answers = stream::iter(calls).buffered(CALLS_IN_FLIGHT).try_collect();
-        Ok(self.runtime.block_on(answers).map_err(Box::new)?)
+        let responses = stream::iter(calls).buffered(CALLS_IN_FLIGHT).try_collect();
+        Ok(self.runtime.block_on(responses).map_err(Box::new)?)
     }
 }

@@ -1,4 +1,4 @@
-//! [`Config`]: the settings of gossip, and their valid ranges.
+//! [`Config`]: the gossip settings, and their valid ranges.
 
 use crate::keys::Keys;
 use crate::member::{BadMember, Member};
@@ -11,7 +11,7 @@ use std::time::Duration;
 pub struct Config {
     /// This node. `gossip_addr` is the address to which other nodes send, which may differ from that of the socket.
     pub me: Member,
-    /// The addresses to join, `host:port`. This node asks them until they answer. Its own address may be among them.
+    /// The join addresses, `host:port`. This node asks them until they respond. Its own address may be among them.
     pub join: Vec<String>,
     /// The secrets of the cluster. Without keys, gossip is not encrypted. To rotate a key without losing a datagram,
     /// first add the new key on all nodes, then make it their first one, and then remove the old one.
@@ -31,7 +31,9 @@ impl Config {
         for address in &self.join {
             check_join(address)?;
         }
-        let (min, max) = (tuning::PROBE_INTERVAL_MIN, tuning::PROBE_INTERVAL_MAX);
+
+        let min = tuning::PROBE_INTERVAL_MIN;
+        let max = tuning::PROBE_INTERVAL_MAX;
         if !(min..=max).contains(&self.probe_interval) {
             return Err(StartError::ProbeInterval { asked: self.probe_interval, min, max });
         }
@@ -49,7 +51,7 @@ pub enum StartError {
     ProbeInterval { asked: Duration, min: Duration, max: Duration },
 }
 
-/// An address that can never be valid. A name that does not resolve at the moment is no such error.
+/// An address that can never be valid, as opposed to a name that does not resolve at the moment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{address:?} is not an address to join: {why}; valid forms are 10.0.0.1:8401, [fd00::1]:8401 and node-1.example:8401"
@@ -62,18 +64,22 @@ pub struct BadJoinAddress {
 fn check_join(address: &str) -> Result<(), BadJoinAddress> {
     let bad = |why| BadJoinAddress { address: address.to_owned(), why };
     if let Ok(addr) = address.parse::<SocketAddr>() {
-        return match (addr.port(), addr.ip().is_unspecified()) {
-            (0, _) => Err(bad("port 0 is not a valid port")),
-            (_, true) => Err(bad("it means all addresses of a machine")),
-            _ => Ok(()),
-        };
+        if addr.port() == 0 {
+            return Err(bad("port 0 is not a valid port"));
+        }
+        if addr.ip().is_unspecified() {
+            return Err(bad("it means all addresses of a machine"));
+        }
+        return Ok(());
     }
+
     let (host, port) = address.rsplit_once(':').ok_or(bad("it must be HOST:PORT"))?;
     match port.parse::<u16>() {
         Ok(0) => return Err(bad("port 0 is not a valid port")),
         Ok(_) => {}
         Err(_) => return Err(bad("its port must be a number up to 65535")),
     }
+
     let in_names = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
     match host {
         "" => Err(bad("it must be HOST:PORT")),

@@ -1,5 +1,5 @@
-//! The addresses to join and the nodes that were asked to identify themselves. This file decides when to ask and keeps
-//! the answers; `task.rs` sends the questions.
+//! The join addresses and the nodes that were asked to identify themselves. This file decides when to ask and keeps
+//! the responses; `task.rs` sends the requests.
 
 use crate::tuning;
 use rand::RngExt;
@@ -9,26 +9,26 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How many open questions are kept. An answer to an older one is ignored.
+/// How many open requests are kept. A response to an older one is ignored.
 const ASKED_MAX: usize = 1024;
 
-/// What is known of an address to join.
+/// What is known of a join address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
-    /// The addresses to which the name resolves, and the node that answered last at each of them.
+    /// The addresses to which the name resolves, and the node that responded last at each of them.
     pub found: BTreeMap<SocketAddr, Option<u64>>,
     /// Why the last attempt to resolve the name failed.
     pub error: Option<String>,
 }
 
 impl Contact {
-    /// Whether a node has answered at every address to which the name resolves.
+    /// Whether a node has responded at every address to which the name resolves.
     pub fn answered(&self) -> bool {
         self.error.is_none() && !self.found.is_empty() && self.found.values().all(Option::is_some)
     }
 
     /// Notes the addresses of the name. If the node's socket `own` has IPv4, it cannot reach the IPv6 addresses of a
-    /// name with both kinds, so the node must not wait for their answers.
+    /// name with both kinds, so the node must not wait for their responses.
     pub(crate) fn resolved(&mut self, mut found: Vec<SocketAddr>, own: SocketAddr) {
         if own.is_ipv4() && found.iter().any(SocketAddr::is_ipv4) {
             found.retain(SocketAddr::is_ipv4);
@@ -40,9 +40,17 @@ impl Contact {
 
 pub struct Contacts {
     targets: BTreeMap<String, Target>,
-    asked: BTreeMap<u64, (Option<String>, SocketAddr)>,
+    asked: BTreeMap<u64, Request>,
     probe_interval: Duration,
     rng: ChaCha12Rng,
+}
+
+/// A `Hello` that awaits its response.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Request {
+    /// The join address that resolved to `addr`, if any.
+    pub join: Option<String>,
+    pub addr: SocketAddr,
 }
 
 struct Target {
@@ -53,9 +61,9 @@ struct Target {
 /// How urgent it is to ask an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
-    /// The address has not answered yet, or no other node is alive.
+    /// The address has not responded yet, or no other node is alive.
     High,
-    /// The address has answered, but some nodes are dead: this one may know them.
+    /// The address has responded, but some nodes are dead: this one may know them.
     Low,
     None,
 }
@@ -79,6 +87,7 @@ impl Contacts {
             if urgency != Urgency::None {
                 due.push(address.clone());
             }
+
             let wait = match urgency {
                 Urgency::High => target.backoff,
                 Urgency::Low | Urgency::None => tuning::contact_again(self.probe_interval),
@@ -97,20 +106,20 @@ impl Contacts {
         }
     }
 
-    /// Registers a question to `addr` and returns the number that its answer will carry. `join` is the address to join
+    /// Registers a request to `addr` and returns the number that its response will carry. `join` is the join address
     /// that resolved to `addr`.
     pub fn ask(&mut self, join: Option<String>, addr: SocketAddr) -> u64 {
         let nonce = self.rng.random();
-        self.asked.insert(nonce, (join, addr));
+        self.asked.insert(nonce, Request { join, addr });
         if self.asked.len() > ASKED_MAX {
-            // Drops a random question, since the numbers are random.
+            // Drops a random request, since the numbers are random.
             self.asked.pop_first();
         }
         nonce
     }
 
-    /// Returns and removes the question with this number.
-    pub fn answer(&mut self, nonce: u64) -> Option<(Option<String>, SocketAddr)> {
+    /// Returns and removes the request with this number.
+    pub fn take_request(&mut self, nonce: u64) -> Option<Request> {
         self.asked.remove(&nonce)
     }
 }
@@ -129,7 +138,8 @@ mod tests {
 
     /// The rounded seconds at which "a:1" is asked within a minute.
     fn asked(contacts: &mut Contacts, urgency: Urgency, mut now: Instant) -> Vec<u64> {
-        let (start, mut asked) = (now, Vec::new());
+        let start = now;
+        let mut asked = Vec::new();
         while now - start < 60 * SECOND {
             if !contacts.due(|_| urgency, now).is_empty() {
                 asked.push((now - start).as_secs());
@@ -165,9 +175,9 @@ mod tests {
         let mut contacts = contacts(&[], clock::now());
         let addr = "10.0.0.1:8401".parse().unwrap();
         let nonce = contacts.ask(Some("a:1".into()), addr);
-        assert_eq!(contacts.answer(nonce.wrapping_add(1)), None);
-        assert_eq!(contacts.answer(nonce), Some((Some("a:1".into()), addr)));
-        assert_eq!(contacts.answer(nonce), None);
+        assert_eq!(contacts.take_request(nonce.wrapping_add(1)), None);
+        assert_eq!(contacts.take_request(nonce), Some(Request { join: Some("a:1".into()), addr }));
+        assert_eq!(contacts.take_request(nonce), None);
         for _ in 0..2 * ASKED_MAX {
             contacts.ask(None, addr);
         }
@@ -188,7 +198,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_has_answered_when_all_that_it_stands_for_have() {
-        let (one, two) = ("10.0.0.1:1".parse().unwrap(), "10.0.0.2:1".parse().unwrap());
+        let one = "10.0.0.1:1".parse().unwrap();
+        let two = "10.0.0.2:1".parse().unwrap();
         let mut contact = Contact::default();
         assert!(!contact.answered());
         contact.found = [(one, Some(1)), (two, None)].into();

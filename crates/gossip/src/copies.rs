@@ -2,10 +2,10 @@
 //!
 //! Other nodes then see one node that moves between two addresses, and the two processes outbid each other's
 //! incarnation. For a while, the same happens after a node has moved, or when its clock was set back. So this node asks
-//! at the other addresses of its id who is there. Only a process that runs now can answer. The earlier process of this
+//! at the other addresses of its id who is there. Only a process that runs now can respond. The earlier process of this
 //! node cannot, because it had to give up the data directory first.
 
-use crate::task::{Answered, Task};
+use crate::task::{CopyResponses, Task};
 use crate::tuning;
 use crate::wire::Packet;
 use seedlog_runtime::clock::Instant;
@@ -25,15 +25,16 @@ impl Task {
         }
     }
 
-    /// A process at another address has answered with this node's id. A process that started lately reports this at
-    /// once. Another one first waits whether the copy stops, so that a copy does not stop a healthy node.
-    pub(crate) fn copy_answered(&mut self, addr: SocketAddr, now: Instant) {
-        let patience = tuning::copy_patience(self.probe_interval);
-        let earlier = self.copy.filter(|copy| now - copy.last < patience);
+    /// A process at another address has responded with this node's id. A recently started process reports this at once.
+    /// An older one first waits for the copy to stop, so that a copy does not stop a healthy node.
+    pub(crate) fn copy_responded(&mut self, addr: SocketAddr, now: Instant) {
+        let grace_period = tuning::copy_grace_period(self.probe_interval);
+        let earlier = self.copy.filter(|copy| now - copy.last < grace_period);
         let since = earlier.map_or(now, |copy| copy.since);
-        self.copy = Some(Answered { since, last: now });
-        let is_new = now - self.members.started < patience;
-        if (is_new || now - since >= patience) && self.members.copy != Some(addr) {
+        self.copy = Some(CopyResponses { since, last: now });
+
+        let is_new = now - self.members.started < grace_period;
+        if (is_new || now - since >= grace_period) && self.members.copy != Some(addr) {
             self.members.copy = Some(addr);
             self.publish();
         }
@@ -45,12 +46,13 @@ mod tests {
     use crate::receive::tests::task;
     use std::time::Duration;
 
-    /// Whether a node reports a copy that answers so many seconds after the node's start.
+    /// Whether a node reports a copy that responds so many seconds after the node's start.
     async fn reported(seconds: &[u64]) -> Vec<bool> {
         let mut task = task().await;
-        let (started, addr) = (task.members.started, "10.0.0.9:8401".parse().unwrap());
+        let started = task.members.started;
+        let addr = "10.0.0.9:8401".parse().unwrap();
         let report = |second: &u64| {
-            task.copy_answered(addr, started + Duration::from_secs(*second));
+            task.copy_responded(addr, started + Duration::from_secs(*second));
             task.members.copy == Some(addr)
         };
         seconds.iter().map(report).collect()

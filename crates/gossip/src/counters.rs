@@ -15,7 +15,7 @@ pub struct Counters {
     pub garbage: u64,
     /// Datagrams that the operating system refused to send.
     pub send_failed: u64,
-    /// How often this node had to take a new incarnation, because other nodes knew a newer one or took it for dead.
+    /// How often this node had to take a new incarnation, because other nodes knew a newer one or declared it dead.
     pub renewed: u64,
     /// How often this node postponed the deadlines of all other nodes after a long pause.
     pub stalled: u64,

@@ -20,14 +20,15 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Starts to answer other nodes and to ask the addresses to join. No other node needs to be alive.
+    /// Starts to respond to other nodes and to ask the join addresses. No other node needs to be alive.
     pub fn start(socket: Socket, config: Config) -> Result<Gossip, StartError> {
         config.check()?;
         let identity = Identity { incarnation: clock::wall_ms(), leaving: false, member: config.me.clone() };
         let counters = Arc::new(SharedCounters::default());
-        let (commands, to_do) = mpsc::unbounded_channel();
+        let (commands, command_receiver) = mpsc::unbounded_channel();
+
         let (task, members) = Task::new(Arc::new(socket), identity, config, counters.clone());
-        seedlog_runtime::spawn(task.run(to_do));
+        seedlog_runtime::spawn(task.run(command_receiver));
         Ok(Gossip { commands, members, counters })
     }
 
@@ -36,17 +37,17 @@ impl Gossip {
         self.members.clone()
     }
 
-    /// Sets the id of this node's cluster, which is 0 until then. Other nodes see the change, and no death.
+    /// Sets the id of this node's cluster, which is 0 until then. Other nodes see an update, not a failure.
     pub fn set_cluster_id(&self, cluster_id: u128) {
         self.change(move |me| me.cluster_id = cluster_id);
     }
 
-    /// Sets whether this node wants to join a cluster. Other nodes see the change, and no death.
+    /// Sets whether this node wants to join a cluster. Other nodes see an update, not a failure.
     pub fn set_joining(&self, joining: bool) {
         self.change(move |me| me.joining = joining);
     }
 
-    /// Sets the feature level of this node's cluster. Other nodes see the change, and no death.
+    /// Sets the feature level of this node's cluster. Other nodes see an update, not a failure.
     pub fn set_cluster_level(&self, level: u32) {
         self.change(move |me| me.cluster_level = level);
     }

@@ -12,7 +12,7 @@ pub struct Identity {
     /// Starts at the wall clock (ms) and grows with each restart and each change of the member's data. If a clock was
     /// set back, a node that knows a newer incarnation says so, and this node takes a higher one.
     pub incarnation: u64,
-    /// Set with the last message of a node that leaves: its silence after that is no death.
+    /// Set with the last message of a node that leaves: its silence after that is not a failure.
     pub leaving: bool,
     pub member: Member,
 }

@@ -8,12 +8,12 @@ pub const KEY_BYTES: usize = 32;
 /// Each datagram that this node cannot read costs one try per key.
 const KEYS_MAX: usize = 8;
 
-/// The keys of gossip: a node encrypts with the first and decrypts with all of them. Without keys, gossip is not
+/// The gossip keys: a node encrypts with the first and decrypts with all of them. Without keys, gossip is not
 /// encrypted.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Keys(Vec<[u8; KEY_BYTES]>);
 
-/// A mistake in a key file. It contains no part of a key.
+/// An error in a key file. It contains no part of a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadKeys {
     #[error("there is no key: each line must have one, as `openssl rand -base64 32` prints it")]
@@ -34,14 +34,16 @@ impl Keys {
     /// Reads a key file: one key per line, in base64. Empty lines and lines that begin with `#` do not count.
     ///
     /// # Errors
-    /// If there is no key, or a line is none.
+    /// If there is no key, or a line is not a valid key.
     pub fn parse(text: &str) -> Result<Keys, BadKeys> {
         let mut keys = Vec::new();
         for (index, text) in text.lines().enumerate() {
-            let (line, text) = (index + 1, text.trim());
+            let line = index + 1;
+            let text = text.trim();
             if text.is_empty() || text.starts_with('#') {
                 continue;
             }
+
             let key = BASE64_STANDARD.decode(text).ok().and_then(|bytes| bytes.try_into().ok());
             let key = key.ok_or(BadKeys::NoKey { line })?;
             if keys.contains(&key) {
@@ -49,6 +51,7 @@ impl Keys {
             }
             keys.push(key);
         }
+
         match keys.len() {
             0 => Err(BadKeys::Empty),
             count if count > KEYS_MAX => Err(BadKeys::TooMany { count }),

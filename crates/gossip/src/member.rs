@@ -9,11 +9,11 @@ pub const NAME_BYTES_MAX: usize = 64;
 pub const RPC_ADDR_BYTES_MAX: usize = 160;
 pub const VERSION_BYTES_MAX: usize = 32;
 
-/// What a node tells about itself.
+/// What a node advertises about itself.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Member {
     pub node_id: u64,
-    /// For people. A new node that has the name of a dead voter replaces it.
+    /// A human-readable name. A new node that has the name of a dead voter replaces it.
     pub name: String,
     /// The address of the node's gRPC, `host:port`, as other nodes must dial it.
     pub rpc_addr: String,
@@ -56,6 +56,7 @@ impl Member {
                 return Err(BadMember::Empty { field });
             }
         }
+
         if self.gossip_addr.port() == 0 || self.gossip_addr.ip().is_unspecified() {
             return Err(BadMember::NoAddress { gossip_addr: self.gossip_addr });
         }

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// The node answers, or has been silent for a short time only.
+    /// The node responds, or has been silent for a short time only.
     Alive,
-    /// The node told that it leaves.
+    /// The node has announced that it is leaving.
     Left { at: Instant },
     /// The node is silent, or another node has its address.
     Dead { since: Instant },
@@ -35,7 +35,7 @@ pub struct Members {
     /// gone for at least that long.
     pub started: Instant,
     pub others: BTreeMap<u64, Known>,
-    /// The addresses that this node was told to join, and which nodes answered there.
+    /// The addresses that this node was told to join, and which nodes responded there.
     pub join: BTreeMap<String, Contact>,
     /// The gossip address of another process that has this node's id, because it uses a copy of its data directory.
     /// Both must stop: the others count the two as one node, and may lose records that only one of them has.
@@ -99,21 +99,22 @@ impl Members {
                 *entry = (identity, active);
             }
         }
+
         let mut changed = Vec::new();
         for (node_id, known) in &mut self.others {
-            let (is, identity) = match newest.remove(node_id) {
-                Some((identity, active)) if *identity >= known.identity() => {
-                    (state(identity, active, known.state, now), identity.clone())
-                }
+            let (identity, active) = match newest.remove(node_id) {
+                Some((identity, active)) if *identity >= known.identity() => (identity.clone(), active),
                 // foca no longer has the known identity, because another node has its address.
-                _ => (state(&known.identity(), false, known.state, now), known.identity()),
+                _ => (known.identity(), false),
             };
-            let is = Known { member: identity.member, state: is, incarnation: identity.incarnation };
-            if is != *known {
-                *known = is;
+            let state = state(&identity, active, known.state, now);
+            let updated = Known { member: identity.member, state, incarnation: identity.incarnation };
+            if updated != *known {
+                *known = updated;
                 changed.push(*node_id);
             }
         }
+
         for (node_id, (identity, active)) in newest {
             if active && !identity.leaving {
                 let member = identity.member.clone();
@@ -129,16 +130,18 @@ impl Members {
     pub(crate) fn forget(&mut self, remember: Duration, remembered_max: usize, now: Instant) -> bool {
         let before = self.others.len();
         self.others.retain(|_, known| known.gone().is_none_or(|gone| now - gone <= remember));
+
         let mut gone: Vec<_> = self.others.iter().filter_map(|(id, known)| Some((known.gone()?, *id))).collect();
         gone.sort();
-        for (_, node_id) in &gone[..gone.len().saturating_sub(remembered_max)] {
+        let excess = gone.len().saturating_sub(remembered_max);
+        for (_, node_id) in &gone[..excess] {
             self.others.remove(node_id);
         }
         self.others.len() != before
     }
 }
 
-/// The new state of a node whose state was `before`. A node that is still gone keeps the time since when.
+/// The new state of a node whose state was `before`. A node that is still gone keeps its timestamp.
 fn state(identity: &Identity, active: bool, before: State, now: Instant) -> State {
     match (identity.leaving, before) {
         (true, State::Left { .. }) => before,
@@ -210,7 +213,7 @@ mod tests {
     async fn a_node_that_said_goodbye_has_left_and_is_not_dead() {
         let mut view = View::new();
         view.see(&[(identity(1, 5), true), (identity(2, 5), true)]);
-        // Node 1 still answers, node 2 is only known to be down.
+        // Node 1 still responds, node 2 is only known to be down.
         assert_eq!(view.see(&[(leaving(1, 6), true), (leaving(2, 6), false)]), "1 left at 2, 2 left at 2");
         assert_eq!(view.see(&[(leaving(1, 6), false), (leaving(2, 6), false)]), "1 left at 2, 2 left at 2");
         assert_eq!(view.see(&[(identity(1, 7), true)]), "1 alive, 2 left at 2");
@@ -219,7 +222,8 @@ mod tests {
     #[tokio::test]
     async fn a_node_that_moved_is_alive_at_its_new_address_whatever_becomes_of_the_old_one() {
         let mut view = View::new();
-        let (old, new) = (identity(1, 5), moved(1, 6, "10.0.9.9:8401"));
+        let old = identity(1, 5);
+        let new = moved(1, 6, "10.0.9.9:8401");
         view.see(&[(old.clone(), true)]);
         assert_eq!(view.see(&[(new.clone(), true), (old.clone(), true)]), "1 alive");
         assert_eq!(view.see(&[(new.clone(), true), (old.clone(), false)]), "1 alive");
@@ -239,7 +243,8 @@ mod tests {
     async fn nodes_that_exchange_their_addresses_stay_alive() {
         let mut view = View::new();
         view.see(&[(identity(1, 5), true), (identity(2, 5), true)]);
-        let (one, two) = (moved(1, 6, "10.0.0.2:8401"), moved(2, 6, "10.0.0.1:8401"));
+        let one = moved(1, 6, "10.0.0.2:8401");
+        let two = moved(2, 6, "10.0.0.1:8401");
         assert_eq!(view.see(&[(two, true), (one, true)]), "1 alive, 2 alive");
     }
 

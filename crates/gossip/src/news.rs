@@ -5,7 +5,8 @@ use crate::members::{Known, Members, State};
 /// Logs the change from `before` to the current state of a node.
 pub fn log(members: &Members, before: Option<&Known>, now: &Known) {
     let member = &now.member;
-    let (node, addr) = (format_args!("{} ({:016x})", member.name, member.node_id), member.gossip_addr);
+    let node = format_args!("{} ({:016x})", member.name, member.node_id);
+    let addr = member.gossip_addr;
     match (before.map(|before| (before.state, before.member.gossip_addr)), now.state) {
         (None, State::Alive) => tracing::info!("{node} is reachable at {addr}"),
         (Some((State::Alive, was)), State::Alive) if was != addr => {

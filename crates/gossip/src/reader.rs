@@ -11,7 +11,10 @@ use tokio::sync::mpsc::Sender;
 /// How many datagrams wait for the gossip task. Further ones wait in the operating system, or are lost there.
 pub const WAITING_MAX: usize = 256;
 
-pub type Datagram = (Vec<u8>, SocketAddr);
+pub struct Datagram {
+    pub bytes: Vec<u8>,
+    pub from: SocketAddr,
+}
 
 /// Receives until the gossip task ends. A task of its own, because a receive must not be cancelled halfway.
 pub async fn read(socket: Arc<Socket>, to: Sender<Datagram>) {
@@ -24,7 +27,8 @@ pub async fn read(socket: Arc<Socket>, to: Sender<Datagram>) {
         };
         match received {
             Ok((len, from)) => {
-                if to.send((buffer[..len].to_vec(), from)).await.is_err() {
+                let datagram = Datagram { bytes: buffer[..len].to_vec(), from };
+                if to.send(datagram).await.is_err() {
                     return;
                 }
             }

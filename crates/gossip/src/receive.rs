@@ -1,5 +1,6 @@
 //! Handles a received datagram.
 
+use crate::contacts::Request;
 use crate::identity::Identity;
 use crate::seal::{Opened, Unsealable};
 use crate::task::Task;
@@ -22,7 +23,7 @@ impl Task {
     pub(crate) fn receive_sealed(&mut self, datagram: &[u8], from: SocketAddr) {
         match self.seal.open(from, datagram) {
             Ok(Opened::Packet(packet)) => return self.receive(&packet, from),
-            Ok(Opened::Answer(answers)) => self.outbox.sealed.extend(answers),
+            Ok(Opened::Respond(responses)) => self.outbox.sealed.extend(responses),
             Err(Unsealable::Replayed) => self.counters.lock().replayed += 1,
             Err(error @ Unsealable::Foreign) => {
                 self.counters.lock().foreign += 1;
@@ -41,13 +42,14 @@ impl Task {
 
     fn may_warn(&mut self) -> bool {
         let now = clock::now();
-        self.warned.take_if(|warned| now - *warned >= WARN_EVERY);
-        let is_due = self.warned.is_none();
-        self.warned.get_or_insert(now);
+        let is_due = self.warned.is_none_or(|warned| now - warned >= WARN_EVERY);
+        if is_due {
+            self.warned = Some(now);
+        }
         is_due
     }
 
-    /// Whether foca may learn of no further member. Without a key, anyone can invent members.
+    /// Whether foca has reached its member limit. Without a key, anyone can forge members.
     fn is_full(&self) -> bool {
         self.foca.iter_membership_state().count() >= ADDRESSES_MAX || self.timers.len() >= TIMERS_MAX
     }
@@ -76,6 +78,7 @@ impl Task {
             Ok(Packet::Again { .. }) => Err(Undecodable::Garbage),
             Err(undecodable) => Err(undecodable),
         };
+
         if let Err(undecodable) = received {
             tracing::debug!(%from, bytes = bytes.len(), %undecodable, "gossip dropped a datagram");
             match undecodable {
@@ -101,6 +104,7 @@ impl Task {
             }
             payload = &payload[..payload.len() - news.len()];
         }
+
         let me = self.foca.identity().clone();
         let newer = self.newer_than(&header.src);
         match self.foca.handle_data(payload, &mut self.outbox) {
@@ -116,22 +120,23 @@ impl Task {
             ) => return Err(Undecodable::Garbage),
             Err(error) => tracing::warn!(%from, %error, "gossip could not handle a datagram"),
         }
+
         if let Some(incarnation) = newer {
             // The sender's clock was set back before its restart. It takes a higher incarnation when told, and is
             // ignored until then.
             self.send(from, &Packet::Known { node_id: header.src.node_id(), incarnation });
         } else if header.dst.member.gossip_addr == me.member.gossip_addr && header.dst != me {
-            self.receive_for_another_life(header, &me);
+            self.receive_for_other_identity(header, &me);
         }
         Ok(())
     }
 
-    /// The sender takes this address for that of another identity: an older or newer one of this node, or another node.
-    fn receive_for_another_life(&mut self, header: foca::Header<Identity>, me: &Identity) {
+    /// The sender has another identity for this address: an older or newer one of this node, or that of another node.
+    fn receive_for_other_identity(&mut self, header: foca::Header<Identity>, me: &Identity) {
         if header.dst > *me {
             self.renew_above(header.dst.incarnation);
         } else if header.message != Message::Announce {
-            // The sender does not know this node's current identity, and would take its silence for death.
+            // The sender does not know this node's current identity, and would declare the node dead.
             if let Err(error) = self.foca.announce(header.src, &mut self.outbox) {
                 tracing::warn!(%error, "gossip could not announce this node");
             }
@@ -139,7 +144,7 @@ impl Task {
     }
 
     fn receive_here(&mut self, nonce: u64, identity: Identity) {
-        let Some((join, addr)) = self.contacts.answer(nonce) else { return };
+        let Some(Request { join, addr }) = self.contacts.take_request(nonce) else { return };
         if let Some(contact) = join.and_then(|address| self.members.join.get_mut(&address))
             && let Some(answered) = contact.found.get_mut(&addr)
             && *answered != Some(identity.node_id())
@@ -147,12 +152,13 @@ impl Task {
             *answered = Some(identity.node_id());
             self.publish();
         }
+
         let me = &self.foca.identity().member;
         if identity.member.gossip_addr == me.gossip_addr {
             return; // It is us, under a name or another address of ours.
         }
         if identity.node_id() == me.node_id {
-            return self.copy_answered(identity.member.gossip_addr, clock::now());
+            return self.copy_responded(identity.member.gossip_addr, clock::now());
         }
         if let Err(error) = self.foca.announce(identity, &mut self.outbox) {
             tracing::warn!(%error, "gossip could not announce this node");
@@ -165,7 +171,8 @@ impl Task {
     /// alive.
     fn newer_than(&self, identity: &Identity) -> Option<u64> {
         let of_node = self.members.get(identity.node_id()).map(|known| known.identity());
-        let (node_id, addr) = (identity.node_id(), identity.member.gossip_addr);
+        let node_id = identity.node_id();
+        let addr = identity.member.gossip_addr;
         let held = self.foca.iter_membership_state().map(|seen| seen.id());
         let held = held.filter(|id| id.node_id() == node_id || id.member.gossip_addr == addr);
         let newest = held.chain(of_node.as_ref()).filter(|other| *other > identity);
@@ -207,7 +214,8 @@ pub mod tests {
     }
 
     fn any_message(rng: &mut ChaCha12Rng) -> Message<Identity> {
-        let (id, probe_number) = (any_identity(rng), rng.random());
+        let id = any_identity(rng);
+        let probe_number = rng.random();
         match rng.random_range(0..11) {
             0 => Message::Ping(probe_number),
             1 => Message::Ack(probe_number),
@@ -231,7 +239,8 @@ pub mod tests {
             _ => {}
         }
         let dst = if rng.random_bool(0.8) { me.clone() } else { any_identity(rng) };
-        let (src, message) = (any_identity(rng), any_message(rng));
+        let src = any_identity(rng);
+        let message = any_message(rng);
         let news = if message == Message::Announce { 0 } else { rng.random_range(0..4u16) };
         let mut bytes = Vec::new();
         PostcardCodec
@@ -259,7 +268,7 @@ pub mod tests {
         }
     }
 
-    fn said(task: &mut Task, src: &Identity, state: Option<Member<Identity>>) {
+    fn gossip_from(task: &mut Task, src: &Identity, state: Option<Member<Identity>>) {
         let dst = task.foca.identity().clone();
         let header = Header { src: src.clone(), src_incarnation: 0, dst, message: Message::Gossip };
         let mut bytes = Vec::new();
@@ -269,42 +278,45 @@ pub mod tests {
             PostcardCodec.encode_member(&member, &mut bytes).unwrap();
         }
         task.receive(&Packet::Foca(&bytes).encode(), src.member.gossip_addr);
-        task.take_in();
+        task.apply_changes();
     }
 
     #[tokio::test]
     async fn a_node_whose_clock_was_set_back_is_told_its_newer_incarnation() {
         let mut task = task().await;
-        let (other, past) = (identity(2, 50), identity(3, 900));
-        said(&mut task, &other, Some(Member::new(past.clone(), 0, State::Down)));
+        let other = identity(2, 50);
+        let past = identity(3, 900);
+        gossip_from(&mut task, &other, Some(Member::new(past.clone(), 0, State::Down)));
         assert!(task.members.get(3).is_none(), "who was gone before is not listed");
         let mut now = identity(3, 100);
         now.member.gossip_addr = "10.0.0.99:8401".parse().unwrap();
         task.outbox.packets.clear();
-        said(&mut task, &now, None);
+        gossip_from(&mut task, &now, None);
         let known = Packet::Known { node_id: 3, incarnation: 900 }.encode();
         let is_sent = task.outbox.packets.iter().any(|(to, bytes)| *to == now.member.gossip_addr && *bytes == known);
         assert!(is_sent, "it cannot know how to be taken in");
-        said(&mut task, &now.above(900), None);
+        gossip_from(&mut task, &now.above(900), None);
         assert!(task.members.get(3).is_some_and(|known| known.is_alive() && known.member == now.member));
     }
 
     #[tokio::test]
     async fn invented_members_and_deaths_are_limited() {
-        let (mut crowded, mut mourning, sender) = (task().await, task().await, identity(2, 50));
+        let mut crowded = task().await;
+        let mut mourning = task().await;
+        let sender = identity(2, 50);
         for number in 0..TIMERS_MAX as u16 + 100 {
             let mut invented = identity(3, number.into());
-            said(&mut mourning, &sender, Some(Member::new(invented.clone(), 0, State::Down)));
+            gossip_from(&mut mourning, &sender, Some(Member::new(invented.clone(), 0, State::Down)));
             mourning.flush().await;
             if usize::from(number) < ADDRESSES_MAX {
                 invented.member.gossip_addr.set_port(2 * number + 1);
                 let mut other = invented.clone();
                 other.member.gossip_addr.set_port(2 * number + 2);
-                said(&mut crowded, &invented, Some(Member::new(other, 0, State::Alive)));
+                gossip_from(&mut crowded, &invented, Some(Member::new(other, 0, State::Alive)));
             }
         }
         assert_eq!((crowded.foca.num_members(), mourning.timers.len()), (ADDRESSES_MAX, TIMERS_MAX));
-        said(&mut mourning, &sender.above(70), None);
+        gossip_from(&mut mourning, &sender.above(70), None);
         assert_eq!(mourning.members.get(2).unwrap().incarnation, 71, "a known address is still heard");
     }
 
@@ -312,7 +324,8 @@ pub mod tests {
     #[tokio::test]
     async fn no_datagram_causes_a_panic() {
         for seed in 0..20 {
-            let (mut task, mut rng) = (task().await, keyed(seed, &["datagrams".into()]));
+            let mut task = task().await;
+            let mut rng = keyed(seed, &["datagrams".into()]);
             for _ in 0..1000 {
                 let me = task.foca.identity().clone();
                 let mut bytes = any_datagram(&mut rng, &me);
@@ -320,7 +333,7 @@ pub mod tests {
                     damage(&mut rng, &mut bytes);
                 }
                 task.receive(&bytes, "10.0.0.77:8401".parse().unwrap());
-                task.take_in();
+                task.apply_changes();
                 assert!(task.outbox.packets.iter().all(|(_, bytes)| bytes.len() <= crate::DATAGRAM_BYTES_MAX));
                 task.outbox.packets.clear();
                 task.outbox.timers.clear();

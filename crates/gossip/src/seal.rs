@@ -3,20 +3,20 @@
 //! ```text
 //!  0        1        13         21       25                                        ..
 //!  +--------+--------+----------+--------+-----------------------------------------+--------+
-//!  | 2      | sender | receiver | number | packet without its version, encrypted   | tag 16 |
+//!  | 3      | sender | receiver | number | packet without its version, encrypted   | tag 16 |
 //!  +--------+--------+----------+--------+-----------------------------------------+--------+
 //!           \_ the nonce of XChaCha20-Poly1305 _/
 //! ```
 //!
-//! Each start of a node is a *session* with a random name of 12 bytes, and a session numbers its datagrams from 1. So no
-//! nonce repeats, also after a restart, and nothing needs to be on a disk. `receiver` is the beginning of the receiver's
-//! session, or 0 if the sender does not know it.
+//! Each start of a node is a *session* with a random name of 12 bytes, and a session numbers its datagrams from 1. So
+//! no nonce repeats, also after a restart, and nothing needs to be on a disk. `receiver` is the beginning of the
+//! receiver's session, or 0 if the sender does not know it.
 //!
 //! A node accepts only datagrams that were sealed for its own session, each number of a sender once. So a recorded
 //! datagram is worthless: also after a restart of the receiver, which has forgotten what arrived before, and also for
-//! another node. A node that gets a sealed datagram for another session answers with its number ([`Packet::Again`]). The
-//! answer shows the receiver's session, and the sender repeats its last datagram. No clock is involved. All this also
-//! holds for a node that asks itself, because its own address is among those to join.
+//! another node. A node that gets a sealed datagram for another session responds with its number ([`Packet::Again`]).
+//! The response shows the receiver's session, and the sender repeats its last datagram. No clock is involved. All this
+//! also holds for a node that asks itself, because its own address is among those to join.
 
 use crate::keys::Keys;
 use crate::window::Window;
@@ -59,8 +59,9 @@ pub struct Seal {
 #[derive(Default)]
 struct Known {
     session: Receiver,
-    /// The last packet that was sent there, and its number.
-    last: (u32, Vec<u8>),
+    /// The last packet that was sent there. Empty once it has been resent.
+    last_packet: Vec<u8>,
+    last_number: u32,
 }
 
 /// What to do with a received datagram.
@@ -68,7 +69,7 @@ struct Known {
 pub enum Opened {
     Packet(Vec<u8>),
     /// Send these datagrams, and ignore the received one.
-    Answer(Vec<(SocketAddr, Vec<u8>)>),
+    Respond(Vec<(SocketAddr, Vec<u8>)>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -82,8 +83,8 @@ pub enum Unsealable {
 impl Seal {
     pub fn new(keys: &Keys, mut rng: ChaCha12Rng) -> Seal {
         let session = rng.random();
-        let (receivers, arrived) = Default::default();
-        let mut seal = Seal { ciphers: Vec::new(), rng, session, sent: 0, receivers, arrived };
+        let mut seal =
+            Seal { ciphers: Vec::new(), rng, session, sent: 0, receivers: BTreeMap::new(), arrived: BTreeMap::new() };
         seal.set_keys(keys);
         seal
     }
@@ -101,9 +102,13 @@ impl Seal {
         if self.receivers.len() >= REMEMBERED_MAX && !self.receivers.contains_key(&to) {
             self.receivers.clear();
         }
+
         let receiver = self.receivers.get(&to).map_or([0; 8], |known| known.session);
         let sealed = self.seal_for(receiver, &packet);
-        self.receivers.entry(to).or_default().last = (self.sent, packet);
+
+        let known = self.receivers.entry(to).or_default();
+        known.last_number = self.sent;
+        known.last_packet = packet;
         sealed
     }
 
@@ -112,10 +117,12 @@ impl Seal {
             self.begin_session();
         }
         self.sent += 1;
+
         let mut sealed = vec![SEALED_VERSION];
         sealed.extend_from_slice(&self.session);
         sealed.extend_from_slice(&receiver);
         sealed.extend_from_slice(&self.sent.to_le_bytes());
+
         let payload = Payload { msg: &packet[1..], aad: &sealed };
         let encrypted = self.ciphers[0].encrypt(&nonce(&sealed), payload).expect("a datagram is not too long");
         sealed.extend_from_slice(&encrypted);
@@ -124,7 +131,8 @@ impl Seal {
 
     /// A datagram for the old session is no longer accepted, so what arrived in it may be forgotten.
     fn begin_session(&mut self) {
-        (self.session, self.sent) = (self.rng.random(), 0);
+        self.session = self.rng.random();
+        self.sent = 0;
         self.arrived.clear();
     }
 
@@ -137,11 +145,13 @@ impl Seal {
         if datagram.first() != Some(&SEALED_VERSION) || datagram.len() < HEAD_BYTES + TAG_BYTES {
             return Err(Unsealable::Foreign);
         }
+
         let (head, encrypted) = datagram.split_at(HEAD_BYTES);
         let payload = || Payload { msg: encrypted, aad: head };
         let opened = self.ciphers.iter().find_map(|cipher| cipher.decrypt(&nonce(head), payload()).ok());
         let mut packet = opened.ok_or(Unsealable::Foreign)?;
         packet.insert(0, VERSION);
+
         let sender: Session = head[SENDER].try_into().expect("the length fits");
         let number = u32::from_le_bytes(head[NUMBER].try_into().expect("the length fits"));
         let is_for_me = |session: &Session| head[RECEIVER] == receiver(session);
@@ -149,26 +159,33 @@ impl Seal {
             self.begin_session();
         }
         if !is_for_me(&self.session) {
-            let answer = self.seal_for(receiver(&sender), &Packet::Again { number }.encode());
-            return Ok(Opened::Answer(vec![(from, answer)]));
+            let response = self.seal_for(receiver(&sender), &Packet::Again { number }.encode());
+            return Ok(Opened::Respond(vec![(from, response)]));
         }
+
         if !self.arrived.entry(sender).or_default().is_new(number) {
             return Err(Unsealable::Replayed);
         }
         if let Ok(Packet::Again { number }) = Packet::decode(&packet) {
-            return Ok(Opened::Answer(self.again(number, receiver(&sender)).into_iter().collect()));
+            let resent = self.resend(number, receiver(&sender));
+            return Ok(Opened::Respond(resent.into_iter().collect()));
         }
+
         self.receivers.entry(from).or_default().session = receiver(&sender);
         Ok(Opened::Packet(packet))
     }
 
     /// Repeats the datagram with this number for the receiver's new session, if it is the last one to its address. Once
-    /// only: several nodes may answer at one address in turn.
-    fn again(&mut self, number: u32, session: Receiver) -> Option<(SocketAddr, Vec<u8>)> {
-        let (to, known) = self.receivers.iter_mut().find(|(_, known)| known.last.0 == number)?;
+    /// only: several nodes may respond at one address in turn.
+    fn resend(&mut self, number: u32, session: Receiver) -> Option<(SocketAddr, Vec<u8>)> {
+        let (&to, known) = self.receivers.iter_mut().find(|(_, known)| known.last_number == number)?;
         known.session = session;
-        let (to, packet) = (*to, std::mem::take(&mut known.last.1));
-        (!packet.is_empty()).then(|| (to, self.seal_for(session, &packet)))
+
+        let packet = std::mem::take(&mut known.last_packet);
+        if packet.is_empty() {
+            return None;
+        }
+        Some((to, self.seal_for(session, &packet)))
     }
 }
 
@@ -209,14 +226,15 @@ mod tests {
 
     /// Node 1 sends a packet to node 2, and both follow the protocol. Returns what node 2 gets, and all datagrams.
     fn deliver(one: &mut Seal, two: &mut Seal, text: &str) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-        let (mut got, mut all) = (Vec::new(), Vec::new());
+        let mut got = Vec::new();
+        let mut all = Vec::new();
         let mut waiting = vec![(address(2), one.seal(address(2), packet(text)))];
         while let Some((to, datagram)) = waiting.pop() {
             let opened =
                 if to == address(2) { two.open(address(1), &datagram) } else { one.open(address(2), &datagram) };
             match opened {
                 Ok(Opened::Packet(packet)) => got.push(packet),
-                Ok(Opened::Answer(answers)) => waiting.extend(answers),
+                Ok(Opened::Respond(responses)) => waiting.extend(responses),
                 Err(_) => {}
             }
             all.push(datagram);
@@ -226,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_packet_arrives_once_also_the_first_and_the_first_after_a_restart() {
-        let (mut one, mut two) = (seal(1, 1, &[7]), seal(2, 1, &[7]));
+        let mut one = seal(1, 1, &[7]);
+        let mut two = seal(2, 1, &[7]);
         let (got, all) = deliver(&mut one, &mut two, "first");
         assert_eq!((got, all.len()), (vec![packet("first")], 3));
         assert!(all.iter().all(|datagram| !datagram.windows(5).any(|part| part == b"first")), "it is readable");
@@ -241,11 +260,12 @@ mod tests {
     #[test]
     fn a_node_hears_itself() {
         let mut node = seal(1, 1, &[7]);
-        let (mut datagrams, mut got) = (vec![node.seal(address(1), packet("hello"))], Vec::new());
+        let mut datagrams = vec![node.seal(address(1), packet("hello"))];
+        let mut got = Vec::new();
         while let Some(datagram) = datagrams.pop() {
             match node.open(address(1), &datagram).unwrap() {
                 Opened::Packet(packet) => got.push(packet),
-                Opened::Answer(answers) => datagrams.extend(answers.into_iter().map(|(_, datagram)| datagram)),
+                Opened::Respond(responses) => datagrams.extend(responses.into_iter().map(|(_, datagram)| datagram)),
             }
         }
         assert_eq!(got, [packet("hello")]);
@@ -253,14 +273,16 @@ mod tests {
 
     #[test]
     fn no_recorded_datagram_is_accepted_again_by_anyone_also_after_restarts() {
-        let (mut one, mut two) = (seal(1, 1, &[7]), seal(2, 1, &[7]));
+        let mut one = seal(1, 1, &[7]);
+        let mut two = seal(2, 1, &[7]);
         let mut recorded = Vec::new();
         for text in ["a", "b", "c"] {
             recorded.extend(deliver(&mut one, &mut two, text).1);
         }
         let nonces: std::collections::BTreeSet<_> = recorded.iter().map(|datagram| nonce_of(datagram)).collect();
         assert_eq!(nonces.len(), recorded.len());
-        let (mut again, mut third) = (seal(2, 2, &[7]), seal(3, 1, &[7]));
+        let mut again = seal(2, 2, &[7]);
+        let mut third = seal(3, 1, &[7]);
         for datagram in &recorded {
             for node in [&mut one, &mut two, &mut again, &mut third] {
                 let opened = node.open(address(9), datagram);
@@ -274,11 +296,13 @@ mod tests {
 
     #[test]
     fn other_keys_plain_text_and_changed_bytes_are_foreign() {
-        let (mut one, mut two) = (seal(1, 1, &[7]), seal(2, 1, &[8]));
+        let mut one = seal(1, 1, &[7]);
+        let mut two = seal(2, 1, &[8]);
         assert!(deliver(&mut one, &mut two, "hello").0.is_empty());
         assert_eq!(two.open(address(1), &packet("hello")), Err(Unsealable::Foreign));
         assert_eq!(two.open(address(1), b""), Err(Unsealable::Foreign));
-        let (mut one, mut two) = (seal(1, 1, &[7]), seal(2, 1, &[7]));
+        let mut one = seal(1, 1, &[7]);
+        let mut two = seal(2, 1, &[7]);
         deliver(&mut one, &mut two, "hello");
         let datagram = one.seal(address(2), packet("hello"));
         for at in 0..datagram.len() {
@@ -292,7 +316,8 @@ mod tests {
 
     #[test]
     fn keys_rotate_node_by_node_without_a_lost_datagram() {
-        let (mut one, mut two) = (seal(1, 1, &[1]), seal(2, 1, &[1]));
+        let mut one = seal(1, 1, &[1]);
+        let mut two = seal(2, 1, &[1]);
         deliver(&mut one, &mut two, "hello");
         for step in [&[1, 2][..], &[2, 1], &[2]] {
             for node in [0, 1] {

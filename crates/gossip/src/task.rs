@@ -28,15 +28,15 @@ use tokio::sync::mpsc;
 const DATAGRAMS_IN_A_ROW_MAX: u32 = 64;
 const RESOLVE_MAX: Duration = Duration::from_secs(5);
 /// How many dead nodes are asked at a time.
-const DEAD_ASKED: usize = 3;
+const DEAD_NODES_PROBED: usize = 3;
 /// How often a leaving node repeats its message, each time to a few members.
-const FAREWELLS: u32 = 3;
+const LEAVE_REPEATS: u32 = 3;
 /// How long a node that is gone stays listed, and how many of them are listed at most.
 const REMEMBER: Duration = Duration::from_secs(7 * 24 * 3600);
 const REMEMBERED_MAX: usize = 1024;
 
 pub enum Command {
-    /// Changes what this node tells about itself.
+    /// Changes what this node advertises about itself.
     Change(Box<dyn FnOnce(&mut Member) + Send>),
     Leave,
     Stop,
@@ -44,11 +44,14 @@ pub enum Command {
 
 pub(crate) enum Timer {
     Foca(foca::Timer<Identity>),
-    AskTheDead,
+    ProbeDeadNodes,
 }
 
 /// A join address and the addresses to which it resolves.
-type Resolved = (String, Result<Vec<SocketAddr>, String>);
+struct Resolved {
+    address: String,
+    found: Result<Vec<SocketAddr>, String>,
+}
 
 enum Event {
     /// None: the last handle was dropped.
@@ -77,13 +80,13 @@ pub struct Task {
     rng: ChaCha12Rng,
     pub(crate) probe_interval: Duration,
     renewed: Option<Instant>,
-    pub(crate) copy: Option<Answered>,
+    pub(crate) copy: Option<CopyResponses>,
     pub(crate) warned: Option<Instant>,
 }
 
-/// The answers of a copy of this node.
+/// The responses of a copy of this node.
 #[derive(Debug, Clone, Copy)]
-pub struct Answered {
+pub struct CopyResponses {
     pub since: Instant,
     pub last: Instant,
 }
@@ -99,11 +102,13 @@ impl Task {
         let now = clock::now();
         let mut members = Members::new(me, now);
         members.join = join.iter().map(|address| (address.clone(), Contact::default())).collect();
+
         let (publish, watched) = watch::channel(Arc::new(members.clone()));
         let (resolved, resolving) = mpsc::unbounded_channel();
         let mut timers = Timers::new();
-        timers.add(now + tuning::ask_the_dead(probe_interval), Timer::AskTheDead);
+        timers.add(now + tuning::probe_dead_nodes(probe_interval), Timer::ProbeDeadNodes);
         let seal = Seal::new(&keys.borrow_and_update(), rng("gossip session"));
+
         let task = Task {
             socket,
             foca: Foca::new(identity, tuning::foca(probe_interval), rng("gossip"), PostcardCodec),
@@ -131,6 +136,7 @@ impl Task {
         let (to_task, mut datagrams) = mpsc::channel(reader::WAITING_MAX);
         let reader = seedlog_runtime::spawn(reader::read(self.socket.clone(), to_task));
         let mut resolving = self.resolving.take().expect("it runs once");
+
         let mut in_a_row = 0;
         loop {
             let due = self.next_due();
@@ -142,30 +148,33 @@ impl Task {
                 Some(datagram) = datagrams.recv() => Event::Datagram(datagram),
                 () = clock::sleep_until(due) => Event::Time,
             };
+
             in_a_row = if matches!(event, Event::Datagram(_)) { in_a_row + 1 } else { 0 };
             match event {
                 Event::Command(Some(Command::Change(change))) => self.change(change),
                 Event::Command(Some(Command::Leave)) => {
-                    self.say_goodbye().await;
+                    self.announce_leave().await;
                     break;
                 }
                 Event::Command(Some(Command::Stop) | None) => break,
-                Event::Resolved((address, found)) => self.ask_to_join(address, found),
+                Event::Resolved(Resolved { address, found }) => self.ask_to_join(address, found),
                 Event::NewKeys => {
                     self.seal.set_keys(&self.keys.borrow());
                     tracing::info!("gossip uses its new keys");
                 }
-                Event::Datagram((bytes, from)) => self.receive_sealed(&bytes, from),
-                Event::Time => self.timers_due(),
+                Event::Datagram(datagram) => self.receive_sealed(&datagram.bytes, datagram.from),
+                Event::Time => self.run_due_timers(),
             }
             if in_a_row >= DATAGRAMS_IN_A_ROW_MAX {
                 in_a_row = 0;
-                self.timers_due();
+                self.run_due_timers();
             }
-            self.take_in();
+
+            self.apply_changes();
             self.count_suspects();
             self.flush().await;
         }
+
         // Free the port before those who wait for the end of this task see it.
         drop(datagrams);
         let _ = reader.await;
@@ -179,7 +188,7 @@ impl Task {
         self.contacts.next_due().map_or(timer, |contact| contact.min(timer))
     }
 
-    fn timers_due(&mut self) {
+    fn run_due_timers(&mut self) {
         let now = clock::now();
         let late = self.timers.next_due().map_or(Duration::ZERO, |due| now - due);
         if late > tuning::stall(self.probe_interval) {
@@ -189,6 +198,7 @@ impl Task {
             self.counters.lock().stalled += 1;
             self.timers.postpone(late + tuning::probe_timeout(self.probe_interval));
         }
+
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Foca(timer) => {
@@ -196,15 +206,23 @@ impl Task {
                         tracing::warn!(%error, "a gossip timer failed");
                     }
                 }
-                Timer::AskTheDead => self.ask_the_dead(now),
+                Timer::ProbeDeadNodes => self.probe_dead_nodes(now),
             }
         }
-        let (alone, dead) = (self.members.is_alone(), self.members.dead().next().is_some());
+
+        self.resolve_join_addresses(now);
+    }
+
+    /// Starts a lookup for each join address that is due. The results arrive as [`Event::Resolved`].
+    fn resolve_join_addresses(&mut self, now: Instant) {
+        let alone = self.members.is_alone();
+        let dead = self.members.dead().next().is_some();
         let urgency = |address: &str| match &self.members.join[address] {
             contact if alone || !contact.answered() => Urgency::High,
             _ if dead => Urgency::Low,
             _ => Urgency::None,
         };
+
         for address in self.contacts.due(urgency, now) {
             let resolved = self.resolved.clone();
             seedlog_runtime::spawn(async move {
@@ -212,24 +230,26 @@ impl Task {
                     Ok(found) => found.map_err(|error| error.to_string()),
                     Err(elapsed) => Err(elapsed.to_string()),
                 };
-                let _ = resolved.send((address, found));
+                let _ = resolved.send(Resolved { address, found });
             });
         }
     }
 
     /// Asks some of the dead nodes whether they are back, since foca never does.
-    fn ask_the_dead(&mut self, now: Instant) {
+    fn probe_dead_nodes(&mut self, now: Instant) {
         let mut dead: Vec<SocketAddr> = self.members.dead().map(|known| known.member.gossip_addr).collect();
-        for _ in 0..DEAD_ASKED.min(dead.len()) {
+        for _ in 0..DEAD_NODES_PROBED.min(dead.len()) {
             let addr = dead.swap_remove(self.rng.random_range(0..dead.len()));
             let nonce = self.contacts.ask(None, addr);
             self.send(addr, &Packet::Hello { nonce });
         }
+
         if self.members.forget(REMEMBER, REMEMBERED_MAX, now) {
             self.publish();
         }
-        let wait = tuning::ask_the_dead(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
-        self.timers.add(now + wait, Timer::AskTheDead);
+
+        let wait = tuning::probe_dead_nodes(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
+        self.timers.add(now + wait, Timer::ProbeDeadNodes);
     }
 
     fn ask_to_join(&mut self, address: String, found: Result<Vec<SocketAddr>, String>) {
@@ -240,6 +260,7 @@ impl Task {
             // Keep the previous addresses, which may still be valid.
             Err(error) => contact.error = Some(error),
         }
+
         let found: Vec<SocketAddr> = contact.found.keys().copied().collect();
         if *contact != before {
             if let Some(error) = &contact.error {
@@ -247,6 +268,7 @@ impl Task {
             }
             self.publish();
         }
+
         for addr in found {
             let nonce = self.contacts.ask(Some(address.clone()), addr);
             self.send(addr, &Packet::Hello { nonce });
@@ -269,6 +291,7 @@ impl Task {
         if self.renewed.is_some_and(|renewed| now - renewed < self.probe_interval / 2) {
             return;
         }
+
         self.renewed = Some(now);
         self.counters.lock().renewed += 1;
         tracing::info!(incarnation, "another node knows a newer incarnation of this node; taking a higher one");
@@ -285,27 +308,29 @@ impl Task {
         self.publish();
     }
 
-    /// Tells some members, which tell the others. Does not wait for answers.
-    async fn say_goodbye(&mut self) {
+    /// Tells some members, which tell the others. Does not wait for responses.
+    async fn announce_leave(&mut self) {
         if self.members.is_alone() {
             return;
         }
+
         let last = Identity { leaving: true, ..self.foca.identity().above(0) };
         self.become_identity(last);
-        let mut said = self.foca.leave_cluster(&mut self.outbox);
-        for _ in 0..FAREWELLS {
+        let mut result = self.foca.leave_cluster(&mut self.outbox);
+        for _ in 0..LEAVE_REPEATS {
             self.flush().await;
             clock::sleep(self.probe_interval / 10).await;
-            said = said.and_then(|()| self.foca.gossip(&mut self.outbox));
+            result = result.and_then(|()| self.foca.gossip(&mut self.outbox));
         }
         self.flush().await;
-        if let Err(error) = said {
+
+        if let Err(error) = result {
             tracing::warn!(%error, "gossip could not tell the other nodes that this node leaves");
         }
     }
 
     /// Handles the changes that the last event caused.
-    pub(crate) fn take_in(&mut self) {
+    pub(crate) fn apply_changes(&mut self) {
         while std::mem::take(&mut self.outbox.changed) {
             if std::mem::take(&mut self.outbox.rejoined) {
                 self.counters.lock().renewed += 1;
@@ -329,19 +354,22 @@ impl Task {
     }
 
     fn update_members(&mut self) {
-        let (now, alone) = (clock::now(), self.members.is_alone());
+        let now = clock::now();
+        let alone = self.members.is_alone();
         let before = self.members.others.clone();
-        let seen = self.foca.iter_membership_state();
-        let changed = self.members.see(seen.map(|seen| (seen.id(), seen.state() != foca::State::Down)), now);
+        let seen = self.foca.iter_membership_state().map(|seen| (seen.id(), seen.state() != foca::State::Down));
+        let changed = self.members.see(seen, now);
         if changed.is_empty() {
             return;
         }
-        for now in changed.iter().filter_map(|node_id| self.members.get(*node_id)) {
-            news::log(&self.members, before.get(&now.member.node_id), now);
+
+        for known in changed.iter().filter_map(|node_id| self.members.get(*node_id)) {
+            news::log(&self.members, before.get(&known.member.node_id), known);
         }
         if !alone && self.members.is_alone() {
             self.contacts.isolated(now);
         }
+
         self.members.forget(REMEMBER, REMEMBERED_MAX, now);
         self.publish();
     }
@@ -359,6 +387,7 @@ impl Task {
         for (after, timer) in self.outbox.timers.drain(..) {
             self.timers.add(now + after, Timer::Foca(timer));
         }
+
         let packets = self.outbox.packets.drain(..).map(|(to, packet)| (to, self.seal.seal(to, packet)));
         let sealed = self.outbox.sealed.drain(..);
         for (to, bytes) in sealed.chain(packets) {

@@ -7,17 +7,17 @@ use std::time::Duration;
 /// Entries ordered by time, and with the same time in the order in which they were added.
 pub struct Timers<T> {
     waiting: BTreeMap<(Instant, u64), T>,
-    asked: u64,
+    sequence: u64,
 }
 
 impl<T> Timers<T> {
     pub fn new() -> Timers<T> {
-        Timers { waiting: BTreeMap::new(), asked: 0 }
+        Timers { waiting: BTreeMap::new(), sequence: 0 }
     }
 
     pub fn add(&mut self, due: Instant, timer: T) {
-        self.asked += 1;
-        self.waiting.insert((due, self.asked), timer);
+        self.sequence += 1;
+        self.waiting.insert((due, self.sequence), timer);
     }
 
     pub fn len(&self) -> usize {
@@ -36,7 +36,8 @@ impl<T> Timers<T> {
     /// Moves all entries by `duration`, because this node was stopped for that long.
     pub fn postpone(&mut self, duration: Duration) {
         let waiting = std::mem::take(&mut self.waiting);
-        self.waiting = waiting.into_iter().map(|((due, asked), timer)| ((due + duration, asked), timer)).collect();
+        self.waiting =
+            waiting.into_iter().map(|((due, sequence), timer)| ((due + duration, sequence), timer)).collect();
     }
 }
 
@@ -53,7 +54,8 @@ mod tests {
 
     #[tokio::test]
     async fn timers_fire_by_time_and_then_in_the_order_in_which_they_were_asked_for() {
-        let (start, mut timers) = (clock::now(), Timers::new());
+        let start = clock::now();
+        let mut timers = Timers::new();
         assert_eq!(timers.next_due(), None);
         for (ms, name) in [(3, "c"), (1, "a"), (3, "d"), (2, "b")] {
             timers.add(start + ms * MS, name);
@@ -66,7 +68,8 @@ mod tests {
 
     #[tokio::test]
     async fn postponed_timers_keep_their_order_and_later_ones_their_time() {
-        let (start, mut timers) = (clock::now(), Timers::new());
+        let start = clock::now();
+        let mut timers = Timers::new();
         timers.add(start + MS, "first");
         timers.add(start + MS, "second");
         timers.postpone(10 * MS);

@@ -1,9 +1,10 @@
 //! The parameters of SWIM. All of them follow from the interval at which each node probes another one.
 //!
-//! If a member does not answer a probe, three other members probe it within the same interval. If they get no answer
-//! either, it is *suspected*. All nodes hear of this, and the member has [`SUSPICION_PROBES`] intervals to object. So a
-//! single lost datagram or probe has no consequence. A dead node is declared dead after the time until the next probe
-//! of it, that probe, and the suspicion: with five nodes mostly after 5 to 7 intervals, and rarely after 10.
+//! If a member does not respond to a probe, three other members probe it within the same interval. If they get no
+//! response either, it is *suspected*. All nodes hear of this, and the member has [`SUSPICION_PROBES`] intervals to
+//! refute it. So a single lost datagram or probe has no consequence. A dead node is declared dead after the time until
+//! the next probe of it, that probe, and the suspicion: with five nodes mostly after 5 to 7 intervals, and rarely after
+//! 10.
 
 use crate::wire::FOCA_BYTES_MAX;
 use std::num::{NonZeroU8, NonZeroUsize};
@@ -14,7 +15,7 @@ pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 pub const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 pub const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
-/// The number of probe intervals in which a suspected node may object.
+/// The number of probe intervals in which a suspected node may refute the suspicion.
 const SUSPICION_PROBES: u32 = 4;
 const INDIRECT_PROBES: usize = 3;
 /// How many datagrams of each node carry the same piece of news.
@@ -22,7 +23,7 @@ const NEWS_DATAGRAMS: u8 = 12;
 /// How long foca refuses a dead identity. A node that returns has a newer one, so this does not affect it.
 const DEAD_IDENTITY: Duration = Duration::from_secs(3600);
 
-/// How long to wait for the direct answer to a probe. The rest of the interval is for the indirect probes.
+/// How long to wait for the direct response to a probe. The rest of the interval is for the indirect probes.
 pub fn probe_timeout(probe_interval: Duration) -> Duration {
     probe_interval * 2 / 5
 }
@@ -47,12 +48,12 @@ pub fn contact_again(probe_interval: Duration) -> Duration {
 }
 
 /// How often some of the dead nodes are asked whether they are back.
-pub fn ask_the_dead(probe_interval: Duration) -> Duration {
+pub fn probe_dead_nodes(probe_interval: Duration) -> Duration {
     probe_interval * 5
 }
 
 /// How long a node waits for another process with its id to stop, before it stops itself.
-pub fn copy_patience(probe_interval: Duration) -> Duration {
+pub fn copy_grace_period(probe_interval: Duration) -> Duration {
     probe_interval * 10
 }
 
@@ -70,7 +71,7 @@ pub fn foca(probe_interval: Duration) -> foca::Config {
         notify_down_members: true,
         // Spreads news that got lost on the way to some nodes.
         periodic_announce: Some(foca::PeriodicParams { frequency: probe_interval * 10, num_members: some(1) }),
-        // `Task::ask_the_dead` does this by node, and also when no other node is alive.
+        // `Task::probe_dead_nodes` does this by node, and also when no other node is alive.
         periodic_announce_to_down_members: None,
         periodic_gossip: Some(foca::PeriodicParams { frequency: probe_interval / 5, num_members: some(3) }),
     }

@@ -16,12 +16,14 @@ impl Window {
     pub fn is_new(&mut self, number: u32) -> bool {
         if number > self.highest {
             let step = number - self.highest;
-            self.arrived = if step < REMEMBERED { self.arrived << step } else { 0 } | 1;
+            let shifted = if step < REMEMBERED { self.arrived << step } else { 0 };
+            self.arrived = shifted | 1;
             self.highest = number;
             return true;
         }
+
         let age = self.highest - number;
-        let is_new = age < REMEMBERED && number > 0 && self.arrived >> age & 1 == 0;
+        let is_new = age < REMEMBERED && number > 0 && self.arrived & (1 << age) == 0;
         if is_new {
             self.arrived |= 1 << age;
         }
@@ -50,7 +52,9 @@ mod tests {
     fn any_order_gives_what_a_list_of_all_numbers_would_give() {
         use rand::RngExt;
         let mut rng = seedlog_runtime::rng::keyed(7, &["window".into()]);
-        let (mut window, mut all, mut highest) = (Window::default(), std::collections::BTreeSet::new(), 0u32);
+        let mut window = Window::default();
+        let mut all = std::collections::BTreeSet::new();
+        let mut highest = 0u32;
         for _ in 0..10_000 {
             let number = rng.random_range(1..=highest + 40).max(highest.saturating_sub(200)).max(1);
             let wanted = !all.contains(&number) && highest.saturating_sub(number) < REMEMBERED;

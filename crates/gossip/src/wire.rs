@@ -7,7 +7,7 @@
 //!  +--------+------+----------------------------------------------------------+
 //!    2        0      foca: header, news (postcard)
 //!             1      hello: nonce u64                            asks an address which node is there
-//!             2      here:  nonce u64, identity (postcard)       the answer
+//!             2      here:  nonce u64, identity (postcard)       the response
 //!             3      known: node u64, incarnation u64            tells a node that a newer incarnation of it is known
 //!             4      again: number u32                           asks for a sealed datagram again: see `seal.rs`
 //! ```
@@ -74,6 +74,7 @@ impl Packet<'_> {
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
         }
+
         assert!(bytes.len() + SEAL_BYTES <= DATAGRAM_BYTES_MAX, "{} bytes are no datagram", bytes.len());
         bytes
     }

@@ -59,7 +59,8 @@ fn state(members: &Members, node_id: u64) -> Option<State> {
 /// Nodes 1, 2 and 3, which see each other. Nodes 2 and 3 have the addresses of node 1 and of themselves to join.
 async fn three() -> (Vec<Gossip>, Vec<SocketAddr>) {
     let (one, addr) = start(1, &[]).await;
-    let (mut nodes, mut addrs) = (vec![one], vec![addr]);
+    let mut nodes = vec![one];
+    let mut addrs = vec![addr];
     for node_id in 2..=3 {
         let socket = bind().await;
         let own = socket.local_addr();
@@ -165,7 +166,7 @@ async fn a_change_reaches_all_nodes_and_no_node_is_declared_dead() {
     death.abort();
 }
 
-/// As behind the address of a load balancer: the node is asked at one address and answers with the one it advertises.
+/// As behind the address of a load balancer: the node is asked at one address and responds with the one it advertises.
 #[tokio::test]
 async fn a_node_is_joined_through_an_address_that_it_does_not_advertise() {
     let socket = Socket::bind("0.0.0.0:0".parse().unwrap()).await.unwrap();

@@ -29,20 +29,25 @@ impl Context {
     pub fn parse(traceparent: &str, tracestate: &str) -> Option<Context> {
         let (version, rest) = traceparent.split_at_checked(2)?;
         // A later version may have more fields after those of version 00.
-        let may_go_on = version != "00" && traceparent.as_bytes().get(LENGTH) == Some(&b'-');
-        if traceparent.len() != LENGTH && !may_go_on {
+        let has_more_fields = version != "00" && traceparent.as_bytes().get(LENGTH) == Some(&b'-');
+        if traceparent.len() != LENGTH && !has_more_fields {
             return None;
         }
+
         let fields = rest.get(..LENGTH - 2)?.strip_prefix('-')?;
         let (trace_id, fields) = fields.split_at_checked(32)?;
         let (span_id, flags) = fields.strip_prefix('-')?.split_at_checked(16)?;
-        let (version, flags) = (hex(version)?, hex(flags.strip_prefix('-')?)?);
-        let (trace_id, span_id) = (hex(trace_id)?, hex(span_id)? as u64);
+
+        let version = hex(version)?;
+        let flags = hex(flags.strip_prefix('-')?)?;
+        let trace_id = hex(trace_id)?;
+        let span_id = hex(span_id)? as u64;
         if version == 0xff || trace_id == 0 || span_id == 0 {
             return None;
         }
-        let passed_on = |state: &&str| !state.is_empty() && state.len() <= STATE_BYTES_MAX && is_printable(state);
-        let state = Some(tracestate).filter(passed_on).map(Arc::from);
+
+        let is_passed_on = !tracestate.is_empty() && tracestate.len() <= STATE_BYTES_MAX && is_printable(tracestate);
+        let state = is_passed_on.then(|| Arc::from(tracestate));
         Some(Context { trace_id, span_id, sampled: flags & 1 == 1, state })
     }
 

@@ -27,7 +27,9 @@ impl DebugFile {
     }
 
     pub async fn append(&mut self, text: String) -> io::Result<()> {
-        let (file, end, bytes) = (self.file.clone(), self.end, text.len() as u64);
+        let file = self.file.clone();
+        let end = self.end;
+        let bytes = text.len() as u64;
         blocking(move || file.write_all_at(text.as_bytes(), end)).await?;
         self.end += bytes;
         Ok(())
@@ -44,18 +46,26 @@ pub async fn new_debug_files(disk: Arc<dyn Disk>, dir: PathBuf) -> io::Result<(D
         disk.create_dir_all(&dir)?;
         let mut number = 1;
         loop {
-            let create = |kind: &str| DebugFile::create(&*disk, dir.join(format!("{kind}-{number}.log")));
-            let created = create("traces").and_then(|traces| match create("metrics") {
-                Ok(metrics) => Ok((traces, metrics)),
-                Err(error) => disk.remove(traces.path()).and(Err(error)),
-            });
-            match created {
+            match create_pair(&*disk, &dir, number) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
                 created => return created,
             }
         }
     })
     .await
+}
+
+/// Creates both files with this number, or neither.
+fn create_pair(disk: &dyn Disk, dir: &Path, number: u32) -> io::Result<(DebugFile, DebugFile)> {
+    let create = |kind: &str| DebugFile::create(disk, dir.join(format!("{kind}-{number}.log")));
+    let traces = create("traces")?;
+    match create("metrics") {
+        Ok(metrics) => Ok((traces, metrics)),
+        Err(error) => {
+            disk.remove(traces.path())?;
+            Err(error)
+        }
+    }
 }
 
 /// A span as a line of a file.

@@ -56,22 +56,24 @@ async fn run(
 ) {
     let Targets { collector, mut file, instance } = targets;
     let mut collector = collector.map(|endpoint| Collector::new(endpoint, &instance));
-    let mut finishes = false;
-    while !finishes {
+
+    let mut is_finishing = false;
+    while !is_finishing {
         let mut batch = Vec::new();
         select! {
-            _ = &mut finish => finishes = true,
+            _ = &mut finish => is_finishing = true,
             group = spans.recv() => match group {
                 Some(group) => batch = group,
                 None => return,
             },
         }
-        if !finishes {
+        if !is_finishing {
             select! {
-                _ = &mut finish => finishes = true,
+                _ = &mut finish => is_finishing = true,
                 () = clock::sleep(GATHER) => {}
             }
         }
+
         loop {
             while batch.len() < BATCH_MAX
                 && let Ok(group) = spans.try_recv()
@@ -81,20 +83,24 @@ async fn run(
             if batch.is_empty() {
                 break;
             }
-            if let Some(open) = &mut file {
-                let lines: String = batch.iter().map(|span| SpanLine::of(span, &instance).to_string()).collect();
-                if let Err(error) = open.append(lines).await {
-                    tracing::error!("writes no more traces to {}: {error}", open.path().display());
-                    file = None;
-                }
+
+            append_to_file(&mut file, &batch, &instance).await;
+            if let Some(collector) = &mut collector {
+                let count = batch.len();
+                let refused = collector.send(std::mem::take(&mut batch)).await;
+                tracer.count_dropped(refused.min(count));
             }
-            let count = batch.len();
-            let refused = match &mut collector {
-                Some(collector) => collector.send(std::mem::take(&mut batch)).await,
-                None => 0,
-            };
-            tracer.count_dropped(refused.min(count));
             batch.clear();
         }
+    }
+}
+
+/// Closes the file after the first error.
+async fn append_to_file(file: &mut Option<DebugFile>, spans: &[Span], instance: &str) {
+    let Some(open) = file else { return };
+    let lines: String = spans.iter().map(|span| SpanLine::of(span, instance).to_string()).collect();
+    if let Err(error) = open.append(lines).await {
+        tracing::error!("writes no more traces to {}: {error}", open.path().display());
+        *file = None;
     }
 }

@@ -27,7 +27,7 @@ impl Ids {
     }
 }
 
-/// The output function of SplitMix64. 0 is no valid id, so it becomes 1.
+/// The output function of SplitMix64. 0 is not a valid id, so it becomes 1.
 fn mixed(seed: u64) -> u64 {
     let seed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let seed = (seed ^ (seed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

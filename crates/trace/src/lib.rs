@@ -1,8 +1,8 @@
 //! Traces of calls, for OpenTelemetry.
 //!
 //! A call costs a few instructions until it ends: an id, and the time at which it began. Only then does the [`Tracer`]
-//! decide whether it keeps the call, and only a kept call gets [`Span`]s. `context.rs` reads and writes the headers with
-//! which a trace goes from one program to the next.
+//! decide whether it keeps the call, and only a kept call gets [`Span`]s. `context.rs` reads and writes the headers
+//! with which a trace goes from one program to the next.
 //!
 //! With the feature `export`, [`Exporter`] sends the spans to a collector (`otlp.rs`) and writes them to files
 //! (`debug_files.rs`). Neither ever delays a call: if they are slow, the tracer drops spans and counts them.

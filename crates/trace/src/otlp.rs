@@ -14,7 +14,7 @@ use tonic::Status;
 use tonic::transport::{self, Channel};
 
 /// How long the collector may take for a batch.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The address of a collector, such as `http://127.0.0.1:4317`.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ impl FromStr for Endpoint {
         {
             return Err(bad());
         }
-        Ok(Endpoint { endpoint: endpoint.connect_timeout(ANSWER_MAX) })
+        Ok(Endpoint { endpoint: endpoint.connect_timeout(RESPONSE_TIMEOUT) })
     }
 }
 
@@ -80,10 +80,11 @@ impl Collector {
     /// Returns how many spans the collector did not take.
     pub async fn send(&mut self, spans: Vec<Span>) -> usize {
         let count = spans.len();
-        let sent = clock::timeout(ANSWER_MAX, self.export(spans)).await;
+        let sent = clock::timeout(RESPONSE_TIMEOUT, self.export(spans)).await;
         let sent = sent.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
         let fails = sent.is_err();
         let was_failing = std::mem::replace(&mut self.fails, fails);
+
         let endpoint = &self.endpoint;
         match sent {
             Ok(refused) => {
@@ -106,8 +107,9 @@ impl Collector {
         let spans = otlp::ScopeSpans { spans: spans.into_iter().map(to_otlp).collect(), ..Default::default() };
         let resource = Some(self.resource.clone());
         let spans = otlp::ResourceSpans { resource, scope_spans: vec![spans], ..Default::default() };
-        let answer = self.client.export(ExportTraceServiceRequest { resource_spans: vec![spans] }).await?;
-        let refused = answer.into_inner().partial_success.map_or(0, |partial| partial.rejected_spans);
+
+        let response = self.client.export(ExportTraceServiceRequest { resource_spans: vec![spans] }).await?;
+        let refused = response.into_inner().partial_success.map_or(0, |partial| partial.rejected_spans);
         Ok(usize::try_from(refused).unwrap_or(0))
     }
 }

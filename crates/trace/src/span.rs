@@ -10,7 +10,7 @@ pub enum Kind {
     Client,
 }
 
-/// A value never has anything of a record but its place in the log.
+/// An attribute value. It may identify a record by its position, but never contains record data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
     Text(Arc<str>),

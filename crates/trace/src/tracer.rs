@@ -73,14 +73,14 @@ struct Inner {
     dropped: AtomicU64,
 }
 
-/// A call under way.
+/// A call in progress.
 #[derive(Debug, Clone)]
 pub struct Call {
     /// The call's own span. Calls to other nodes pass it on.
     pub context: Context,
     parent_id: u64,
     began: Instant,
-    /// How long the call had been under way when it reached this node.
+    /// How long the call had been in progress when it reached this node.
     age: Duration,
     /// The caller asked the node to wait, so the call is never slow.
     waits: bool,
@@ -94,7 +94,7 @@ pub struct Kept {
 }
 
 impl Tracer {
-    /// Returns also the receiver of the spans, in groups. If it is dropped, the tracer only counts the spans.
+    /// Also returns the receiver of the spans, in groups. If it is dropped, the tracer only counts the spans.
     pub fn new(sampling: Sampling) -> (Tracer, mpsc::Receiver<Vec<Span>>) {
         let (spans, receiver) = mpsc::channel(WAITING_MAX);
         let Sampling { ratio, slow } = sampling;
@@ -120,8 +120,8 @@ impl Tracer {
         Some(Call { context, parent_id, began, age: Duration::ZERO, waits: false })
     }
 
-    /// Decides whether the call is kept, now that it is over. The way back to the node that forwarded a call can make it
-    /// slow later, so half of the time is enough for a forwarded call.
+    /// Decides whether the call is kept, now that it is over. The way back to the node that forwarded a call can make
+    /// it slow later, so half of the time is enough for a forwarded call.
     pub fn end(&self, call: &Call, ended: Instant) -> Option<Kept> {
         let inner = self.inner.as_deref()?;
         let slow = if call.age.is_zero() { inner.slow } else { inner.slow / 2 };
@@ -156,7 +156,7 @@ impl Tracer {
 }
 
 impl Call {
-    /// The same call, which had been under way for `age` on another node.
+    /// The same call, which had been in progress for `age` on another node.
     pub fn aged(self, age: Duration) -> Call {
         Call { age, ..self }
     }
@@ -166,7 +166,7 @@ impl Call {
         Call { waits: true, ..self }
     }
 
-    /// For how long the call has been under way, here and on other nodes.
+    /// For how long the call has been in progress, here and on other nodes.
     pub fn age(&self) -> Duration {
         self.age + self.began.elapsed()
     }

@@ -43,6 +43,7 @@ impl Identity {
             }
             _ => None,
         });
+
         let subject = match only("SPIFFE IDs", spiffe)? {
             Some(id) => id,
             None => {
@@ -52,11 +53,12 @@ impl Identity {
                 only("common names", common.into_iter())?.unwrap_or_default()
             }
         };
+
         match subject {
             "" => Err(BadCertificate::Nobody),
             long if long.len() > SUBJECT_BYTES_MAX => Err(BadCertificate::TooLong { bytes: long.len() }),
-            sly if sly.chars().any(char::is_control) => {
-                Err(BadCertificate::ControlCharacters { subject: sly.to_owned() })
+            _ if subject.chars().any(char::is_control) => {
+                Err(BadCertificate::ControlCharacters { subject: subject.to_owned() })
             }
             subject => Ok(Identity::new(subject)),
         }

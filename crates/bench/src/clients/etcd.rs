@@ -14,11 +14,13 @@ pub async fn measure(args: &Calls) -> Result<Figures> {
     for _ in 0..args.in_flight.min(CONNECTIONS_MAX) {
         clients.push(leader(&args.addr, connect).await?.kv_client());
     }
+
     let value = value(args.size);
     let put = |number: u64| {
         // The process id makes the keys of this run differ from those of other runs.
         let key = [&std::process::id().to_be_bytes()[..], &number.to_be_bytes()].concat();
-        let (mut client, value) = (clients[number as usize % clients.len()].clone(), value.clone());
+        let mut client = clients[number as usize % clients.len()].clone();
+        let value = value.clone();
         async move { Ok(client.put(key, value, None).await.map(drop)?) }
     };
     appends(args, put).await

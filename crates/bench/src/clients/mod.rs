@@ -27,11 +27,15 @@ pub fn run(measure: impl Future<Output = Result<Figures>>) -> std::result::Resul
 async fn appends<F: Future<Output = Result<()>>>(args: &Calls, append: impl Fn(u64) -> F) -> Result<Figures> {
     let mut recorder = Recorder::start(args.warm_up, args.seconds);
     let timed = |number| {
-        let (made, call) = (Instant::now(), append(number));
+        let made = Instant::now();
+        let call = append(number);
         async move { call.await.map(|()| made) }
     };
+
     let mut calls = stream::iter(0..).map(timed).buffer_unordered(args.in_flight as usize);
-    while let Some(made) = calls.try_next().await?.filter(|_| recorder.goes_on()) {
+    while let Some(made) = calls.try_next().await?
+        && recorder.is_running()
+    {
         recorder.call(made, 1, args.size.into());
     }
     Ok(recorder.figures())
@@ -46,7 +50,8 @@ async fn fill<F: Future<Output = Result<()>>>(there: u64, append: impl Fn(u64) -
 #[cfg_attr(not(feature = "peers"), expect(dead_code))]
 async fn leader<T>(addrs: &str, connect: impl AsyncFn(&str) -> Result<Option<T>>) -> Result<T> {
     const LEADER_MAX: Duration = Duration::from_secs(30);
-    let (began, mut last) = (Instant::now(), "no node leads".into());
+    let began = Instant::now();
+    let mut last = "no node leads".into();
     for addr in addrs.split(',').cycle().take_while(|_| began.elapsed() < LEADER_MAX) {
         match connect(addr).await {
             Ok(Some(client)) => return Ok(client),

@@ -14,17 +14,20 @@ use std::time::{Duration, Instant};
 pub async fn measure(args: &Calls) -> Result<Figures> {
     let name = format!("log{}", args.replicas);
     let (client, stream) = leader(&args.addr, async |addr| connect(addr, &name, args.replicas as usize).await).await?;
-    let (mut context, value) = (jetstream::new(client.clone()), Bytes::from(value(args.size)));
+    let mut context = jetstream::new(client.clone());
+    let value = Bytes::from(value(args.size));
     // An ack waits for the leader's disk.
     context.set_timeout(Duration::from_secs(60));
     let publish = async |_| Ok(context.publish(name.clone(), value.clone()).await?.await.map(drop)?);
     if args.shape != Shape::Consume {
         return appends(args, publish).await;
     }
+
     let there = stream.cached_info().state.messages;
     fill(there, publish).await?;
+
     let mut recorder = Recorder::start(args.warm_up, args.seconds);
-    while recorder.goes_on() {
+    while recorder.is_running() {
         read(&client, &stream, there.max(READ_FROM) as usize, args.batch as usize, &mut recorder).await?;
     }
     Ok(recorder.figures())
@@ -49,11 +52,17 @@ async fn read(client: &Client, stream: &Stream, count: usize, batch: usize, reco
     let deliver_subject = client.new_inbox();
     let mut messages = client.subscribe(deliver_subject.clone()).await?.take(count).chunks(batch);
     // The consumer has no flow control, which made it slower.
-    let (ack_policy, rest) = (AckPolicy::None, push::Config::default());
-    let config = push::Config { deliver_subject, ack_policy, num_replicas: 1, memory_storage: true, ..rest };
+    let config = push::Config {
+        deliver_subject,
+        ack_policy: AckPolicy::None,
+        num_replicas: 1,
+        memory_storage: true,
+        ..push::Config::default()
+    };
     let consumer = stream.create_consumer(config).await?;
+
     let mut made = Instant::now();
-    while let Some(read) = messages.next().await.filter(|_| recorder.goes_on()) {
+    while let Some(read) = messages.next().await.filter(|_| recorder.is_running()) {
         recorder.call(made, read.len() as u64, read.iter().map(|message| message.payload.len() as u64).sum());
         made = Instant::now();
     }

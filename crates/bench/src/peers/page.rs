@@ -31,12 +31,16 @@ pub fn page(
         let _ = write!(out, "Failed and left out: {}.\n\n", left_out.join("; ").replace("**", ""));
     }
     out += &table::aims(aims);
+
     let mut add_table = |size, title: &str, is_shown: &dyn Fn(&Point) -> bool| {
         let mut rounds = rounds.to_vec();
-        rounds.iter_mut().for_each(|round| round.retain(|point, _| is_shown(point)));
+        for round in &mut rounds {
+            round.retain(|point, _| is_shown(point));
+        }
         let table = table::points(&rounds, Point::label);
         let _ = writeln!(out, "\nRecords of {}, {title}:\n\n{}", size_label(size), table.trim_end());
     };
+
     for size in SIZES {
         let best = What::BEST.map(|what| fastest(rounds, size, what));
         add_table(size, "each system as it is fastest", &|point| best.contains(&Some(*point)));

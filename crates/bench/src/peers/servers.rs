@@ -36,8 +36,13 @@ enum NatsSync {
 
 impl Found {
     pub fn inspect(scratch: &Path) -> Result<Found, BenchError> {
-        let (etcd, nats) = (in_path("etcd"), in_path("nats-server"));
-        let nats_sync = nats.as_ref().map(|nats| nats_sync(nats, scratch)).transpose()?.flatten();
+        let etcd = in_path("etcd");
+        let nats = in_path("nats-server");
+        let nats_sync = match &nats {
+            Some(nats) => nats_sync(nats, scratch)?,
+            None => None,
+        };
+
         let version = |name: &str, program: &Option<PathBuf>, flag: &str| match program {
             Some(program) => {
                 let line = stdout_of(Command::new(program).arg(flag));
@@ -124,7 +129,10 @@ impl Running {
         if servers.is_empty() {
             return Ok(None);
         }
-        servers.iter_mut().try_for_each(Server::still_runs)?;
+        for server in servers.iter_mut() {
+            server.check_running()?;
+        }
+
         let batch = if shape == Shape::Consume { READ } else { 1 };
         let load = Load { shape, in_flight: point.in_flight.unwrap_or(1), size: point.size, batch, seconds };
         let addrs = servers.iter().map(|server| server.addr.as_str()).collect::<Vec<_>>().join(",");
@@ -141,6 +149,7 @@ impl Running {
             }
             What::Redis | What::RedisTail => load.of(programs, "redis-client", &addrs),
         };
+
         if shape == Shape::Consume {
             // Write the records before the measurement, so that it covers reading only.
             finished(&mut client(&Load { seconds: Duration::from_millis(1), ..load }))?;
@@ -151,7 +160,10 @@ impl Running {
     /// Ends seedlog with a signal, so that `seedlog dev` stops its child processes. All other servers are killed when
     /// they are dropped, because their data is deleted anyway.
     pub fn stop(mut self) -> Result<(), BenchError> {
-        self.seedlog.drain(..).try_for_each(Server::terminate)
+        for server in self.seedlog.drain(..) {
+            server.terminate()?;
+        }
+        Ok(())
     }
 }
 
@@ -165,8 +177,10 @@ fn etcd(program: &Path, dir: &Path) -> Result<Vec<Server>, BenchError> {
     let name = |node: usize| format!("e{node}");
     let peers = ports.iter().enumerate().map(|(node, (_, peer))| format!("{}=http://127.0.0.1:{peer}", name(node)));
     let peers = peers.collect::<Vec<_>>().join(",");
+
     let start = |(node, (client, peer)): (usize, &(u16, u16))| {
-        let (addr, peer) = (format!("127.0.0.1:{client}"), format!("http://127.0.0.1:{peer}"));
+        let addr = format!("127.0.0.1:{client}");
+        let peer = format!("http://127.0.0.1:{peer}");
         let url = format!("http://{addr}");
         let mut command = Command::new(program);
         command.args(["--name", &name(node), "--log-level", "error", "--logger", "zap", "--data-dir"]);
@@ -187,8 +201,10 @@ fn nats(program: &Path, dir: &Path, sync: Option<NatsSync>) -> Result<Vec<Server
     let setting = if sync == Some(NatsSync::Setting) { ", sync_interval: always" } else { "" };
     let ports = ports()?;
     let routes = ports.iter().map(|(_, peer)| format!("\"nats://127.0.0.1:{peer}\"")).collect::<Vec<_>>().join(", ");
+
     let start = |(node, (client, peer)): (usize, &(u16, u16))| {
-        let (addr, config) = (format!("127.0.0.1:{client}"), dir.join(format!("n{node}.conf")));
+        let addr = format!("127.0.0.1:{client}");
+        let config = dir.join(format!("n{node}.conf"));
         let text = format!(
             "server_name: n{node}\nlisten: \"{addr}\"\nlogtime: false\nmax_pending: 1GB\nwrite_deadline: \"30s\"\n\
              jetstream {{ store_dir: \"{}\", max_file_store: 64GB{setting} }}\n\

@@ -152,7 +152,8 @@ fn a_cluster_whose_addresses_all_changed_finds_itself_by_name() {
 fn nodes_that_exchange_their_addresses_one_by_one_keep_their_places() {
     each_seed(0..20, |_| async {
         let mut world = World::five().await;
-        let (two, three) = (world.kill(2), world.kill(3));
+        let two = world.kill(2);
+        let three = world.kill(3);
         world.run_again(two, 3, 2, &[address(1)]).await;
         clock::sleep(SECOND).await;
         world.run_again(three, 2, 3, &[address(1)]).await;

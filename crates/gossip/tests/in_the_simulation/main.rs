@@ -203,7 +203,8 @@ impl World {
         let net = simulator::<NetSim>();
         for a in one {
             for b in other {
-                let (a, b) = (self.nodes[a].machine.id(), self.nodes[b].machine.id());
+                let a = self.nodes[a].machine.id();
+                let b = self.nodes[b].machine.id();
                 for (from, to) in [(a, b), (b, a)] {
                     if cut { net.clog_link(from, to) } else { net.unclog_link(from, to) }
                 }
@@ -247,7 +248,8 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
             world
         })
     };
-    let (one, two) = (run(), run());
+    let one = run();
+    let two = run();
     assert!(one[0].len() > 40, "too little happened: {:#?}", one[0]);
     assert_eq!(one, two);
     assert_ne!(one[0], one[1]);
