@@ -144,13 +144,16 @@ impl Histories {
     pub fn close(&mut self) {
         let unplaced = std::mem::take(&mut self.unplaced);
         for (place, history) in &mut self.partitions {
-            (history.began_ms, history.clocks_mislead) = (self.began_ms, self.clocks_mislead);
+            history.began_ms = self.began_ms;
+            history.clocks_mislead = self.clocks_mislead;
             let named = unplaced.iter().filter(|(topic, _)| *topic == place.topic);
             history.produces.extend(named.map(|(_, produce)| produce.clone()));
             if self.topics.get(&place.topic_id).is_some_and(|topic| topic.deleted_ns.is_some()) {
                 // The answer with the partition's end may have been lost.
                 let end = history.deleted_at.unwrap_or_else(|| history.tried_records());
-                (history.deleted_at, history.last_range, history.complete) = (Some(end), (end, end), true);
+                history.deleted_at = Some(end);
+                history.last_range = (end, end);
+                history.complete = true;
             }
         }
     }

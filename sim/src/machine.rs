@@ -91,7 +91,8 @@ impl Machine {
     /// Creates the machine and starts it.
     pub fn build(number: u32, plan: &Plan, world: &World, signals: mpsc::UnboundedSender<Said>) -> Machine {
         let disk = SimDisk::new(disk_seed(plan.seed, number));
-        let (life, moves) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU32::new(0)));
+        let life = Arc::new(AtomicU64::new(0));
+        let moves = Arc::new(AtomicU32::new(0));
         let config = Arc::new(Mutex::new(plan.config.clone()));
         let numbers = if plan.config.gossip_encrypted { &[1][..] } else { &[] };
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));

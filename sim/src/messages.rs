@@ -157,11 +157,13 @@ pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
     bytes.retain(|bytes| !bytes.is_empty());
     // A quarter of the flips, and all of those in entries without a payload.
     if !numbers.is_empty() && (bytes.is_empty() || selected.is_multiple_of(4)) {
-        let (selected, count) = (selected / 4, numbers.len() as u64);
+        let selected = selected / 4;
+        let count = numbers.len() as u64;
         *numbers[(selected % count) as usize] ^= 1 << (selected / count % 64);
         return true;
     }
-    let (selected, count) = (selected as usize, bytes.len());
+    let selected = selected as usize;
+    let count = bytes.len();
     if count == 0 {
         return false;
     }

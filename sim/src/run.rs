@@ -137,7 +137,8 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
 
 /// Checks the nonces of gossip, with a mirror those of both clusters.
 fn see_nonces(world: &World) {
-    let (nonces, world) = (RefCell::new(Nonces::default()), world.clone());
+    let nonces = RefCell::new(Nonces::default());
+    let world = world.clone();
     seedlog_runtime::sim::observe_datagrams(move |datagram| {
         if seedlog_agent::nonce_of(datagram.bytes).is_some_and(|nonce| nonces.borrow_mut().repeats(nonce)) {
             world.complain("gossip", format!("a datagram to {} has the nonce of an earlier one", datagram.to));
@@ -394,14 +395,16 @@ async fn see_each_other(world: &World) {
     if clock::timeout(Duration::from_millis(gossip::SEEN_MAX_MS), all_seen).await.is_err()
         && let Some((observer, missing)) = gossip::blind(&views())
     {
-        let (observer, missing) = (number(observer), number(missing));
+        let observer = number(observer);
+        let missing = number(missing);
         return world.complain("gossip", format!("long after heal, node {observer} does not see node {missing}"));
     }
     NetSim::current().update_config(|net| net.packet_loss_rate = gossip::STEADY_LOSS);
     let until = now_ns() + gossip::STEADY_MS * 1_000_000;
     while now_ns() < until {
         if let Some((observer, missing)) = gossip::blind(&views()) {
-            let (observer, missing) = (number(observer), number(missing));
+            let observer = number(observer);
+            let missing = number(missing);
             return world.complain("gossip", format!("node {observer} declares node {missing} dead, although it runs"));
         }
         madsim::time::sleep(POLL_EVERY).await;
@@ -415,7 +418,8 @@ async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
         Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
         _ => None,
     });
-    let (segment_bytes_max, began) = (reconfigured.fold(plan.config.segment_bytes_max, u64::max), now_ns());
+    let segment_bytes_max = reconfigured.fold(plan.config.segment_bytes_max, u64::max);
+    let began = now_ns();
     for machine in supervisor.machines() {
         let lengths = || {
             let stores =
@@ -439,7 +443,8 @@ async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
 /// Reads each node's log from its own disk, once the node has caught up.
 async fn copy_replicas(world: &World, supervisor: &Supervisor) {
     for machine in supervisor.machines() {
-        let (number, node) = (machine.number, Handle::current().get_node(machine.id));
+        let number = machine.number;
+        let node = Handle::current().get_node(machine.id);
         let (Some(node), Some(agent)) = (node, world.agent(number)) else {
             return world.complain("liveness", format!("node {number} is down although no fault is left"));
         };
@@ -522,7 +527,8 @@ async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
     let asleep = {
         let Inner { tails, history, .. } = &*world.lock();
         tails.iter().find_map(|((consumer, place), (next, last_ns))| {
-            let (idle, end) = (now_ns() - last_ns > SILENCE.as_nanos() as u64, history[*place].acked_next_offset());
+            let idle = now_ns() - last_ns > SILENCE.as_nanos() as u64;
+            let end = history[*place].acked_next_offset();
             (idle && *next < end && history.is_living(*place))
                 .then(|| format!("consumer {consumer} waits for offset {next}, although {place} ends at {end}"))
         })

@@ -53,7 +53,8 @@ impl Mixed {
     /// Complains if the receiver of the message cannot read it.
     fn check_level(&self, receiver: SocketAddr, message: &dyn Any) {
         let Some(Subject::Node(number)) = subject(receiver) else { return };
-        let (needed, supported) = (levels::needed_by(message), self.world.lock().level_of(number));
+        let needed = levels::needed_by(message);
+        let supported = self.world.lock().level_of(number);
         if needed > supported && !self.world.complained() {
             let what = format!("node {number} supports level {supported} and gets something of level {needed}");
             self.world.complain("feature level", what);

@@ -264,7 +264,8 @@ impl World {
     }
 
     pub fn event(&self, line: impl Into<String>) {
-        let (line, mut inner) = (line.into(), self.lock());
+        let line = line.into();
+        let mut inner = self.lock();
         inner.came_to(|expected| line.contains(expected));
         inner.trace.event(now_ns(), line);
     }
@@ -274,7 +275,8 @@ impl World {
     }
 
     pub fn complain(&self, check: &'static str, what: impl Into<String>) {
-        let (what, at_ns) = (what.into(), now_ns());
+        let what = what.into();
+        let at_ns = now_ns();
         self.event(format!("complaint for {check}: {what}"));
         self.lock().history.complaints.push(Violation { check, what, at_ns: Some(at_ns) });
     }
@@ -424,7 +426,8 @@ impl World {
     /// Counts the relocations since the last look.
     fn observe_relocations(&self) {
         let Some((_, agent)) = self.leader() else { return };
-        let (monitor, mut inner) = (agent.node().monitor(), self.lock());
+        let monitor = agent.node().monitor();
+        let mut inner = self.lock();
         let (bytes, extents) = monitor.relocated();
         if bytes > inner.relocated_bytes {
             if std::mem::replace(&mut inner.relocated_bytes, bytes) == 0 {
@@ -582,7 +585,8 @@ impl World {
     /// A running node says why it is not ready, on its own clock. `None`: it is ready.
     pub fn says(&self, number: u32, why_not: Option<Unready>, heartbeat_ms: u64) {
         let mut inner = self.lock();
-        let (ready, has_all_fields) = (why_not.is_none(), !inner.has_old_release());
+        let ready = why_not.is_none();
+        let has_all_fields = !inner.has_old_release();
         inner.said.insert(number, why_not);
         let said = inner.readiness.says(now_ns(), number, ready, heartbeat_ms, has_all_fields);
         for _ in 0..inner.readiness.take_noticed() {
@@ -624,7 +628,8 @@ impl World {
 
     /// The node serves again. Notes what it has of each partition at this moment.
     pub fn restarted(&self, node: u32, agent: &Agent) {
-        let (term, at_ns) = (agent.node().monitor().status().term, now_ns());
+        let term = agent.node().monitor().status().term;
+        let at_ns = now_ns();
         let Inner { nodes, floors, history, .. } = &mut *self.lock();
         let floors = if *nodes == 1 {
             floors_of(history)
@@ -633,7 +638,8 @@ impl World {
         };
         for place in history.living() {
             let Floor { acked_next_offset, trims_done, .. } = floors.get(&place).copied().unwrap_or_default();
-            let ((first_offset, next_offset), tried_records) = (range(agent, place), history.tried_records(place));
+            let (first_offset, next_offset) = range(agent, place);
+            let tried_records = history.tried_records(place);
             let restarted =
                 Restarted { node, at_ns, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
             history[place].restarts.push(restarted);

@@ -46,7 +46,8 @@ fn main() -> std::process::ExitCode {
         run_each(program, &[], seeds, jobs, send).expect("the simulation can be started");
         run_plans(program, &scenarios, jobs, send).expect("the simulation can be started");
     });
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     for name in names {
         match verdicts.recv_timeout(RUN_MAX) {
             Ok(Ok(())) => {

@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn every_step_of_a_drawn_plan_names_one_of_the_three_nodes() {
-        let (mut known, mut unknown) = (0, 0);
+        let mut known = 0;
+        let mut unknown = 0;
         for seed in 0..100 {
             for planned in crate::plan::plan(seed, Some(NODES), false).faults {
                 match steps(&planned.fault, 1) {

@@ -56,7 +56,8 @@ impl Node {
         ];
         let host = Host::new(number as usize, ip(number));
         let arguments = arguments.map(|(name, value)| format!("--{name}={value}")).to_vec();
-        let (program, faults) = (setting.program.clone(), setting.faults.clone());
+        let program = setting.program.clone();
+        let faults = setting.faults.clone();
         Node { host, number, dir, arguments, program, faults, process: None }
     }
 

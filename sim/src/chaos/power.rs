@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn the_last_unsynced_writes_are_taken_back() {
         let dir = tempfile::tempdir().unwrap();
-        let (data, unsynced) = (dir.path().join("data"), dir.path().join("unsynced"));
+        let data = dir.path().join("data");
+        let unsynced = dir.path().join("unsynced");
         fs::create_dir(&data).unwrap();
         fs::create_dir(&unsynced).unwrap();
         let path = data.join("log");

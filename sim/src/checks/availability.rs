@@ -102,7 +102,8 @@ impl Availability {
         size: usize,
     ) -> Result<(), String> {
         let follows = |leader: u32, number: u32| {
-            let (leads, leader_id) = (nodes[&leader].leads, nodes[&leader].node_id);
+            let leads = nodes[&leader].leads;
+            let leader_id = nodes[&leader].node_id;
             let granted = |vote: ObservedVote| vote.granted && vote.node_id == leader_id && Some(vote.term) == leads;
             let hears = leader == number || health.linked(leader, number).is_some();
             hears && nodes[&number].vote.is_some_and(granted)
@@ -199,7 +200,8 @@ mod tests {
 
     #[test]
     fn canary_one_that_was_cut_off_begins_a_term() {
-        let (mut availability, health) = (Availability::default(), cut_off(well()));
+        let mut availability = Availability::default();
+        let health = cut_off(well());
         assert_eq!(availability.see(0, &health, &led(), 3), Ok(()));
         assert_eq!(availability.see(4 * SECOND, &health, &led(), 3), Ok(()));
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
@@ -209,7 +211,8 @@ mod tests {
     #[test]
     fn a_new_term_is_fine_when_the_leader_was_to_transfer_and_could_not() {
         // Seed 41000067: the node that was to take over the leadership was cut off and came back much later.
-        let (mut availability, health) = (Availability::default(), cut_off(well()));
+        let mut availability = Availability::default();
+        let health = cut_off(well());
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
             nodes.entry(1).and_modify(|leader| leader.is_transferring = true);
             nodes
@@ -223,12 +226,14 @@ mod tests {
     #[test]
     fn a_new_term_is_fine_when_the_leader_is_disturbed_or_has_just_begun() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
-        let (mut availability, mut health) = (Availability::default(), cut_off(well()));
+        let mut availability = Availability::default();
+        let mut health = cut_off(well());
         availability.see(0, &health, &led(), 3).unwrap();
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         health.node(1, false, 4 * SECOND);
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
-        let (mut availability, health) = (Availability::default(), cut_off(well()));
+        let mut availability = Availability::default();
+        let health = cut_off(well());
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
     }

@@ -28,7 +28,8 @@ pub fn check(history: &History) -> Result<(), Violation> {
             return Err(Violation { check: "exactly once", what, at_ns: None });
         }
     }
-    let (there, untrimmed_ns) = (placed.into_values().collect::<BTreeSet<_>>(), history.untrimmed_since_ns());
+    let there = placed.into_values().collect::<BTreeSet<_>>();
+    let untrimmed_ns = history.untrimmed_since_ns();
     for produce in history.produces.iter().filter(|produce| produce.is_skipped && produce.called_ns >= untrimmed_ns) {
         if let Some(value) = produce.values.iter().find(|value| !there.contains(value.as_slice())) {
             let what = format!("producer {} skipped {}, which the log does not have", produce.client, show(value));
@@ -50,7 +51,8 @@ mod tests {
     fn in_lives(lives: [u64; 3], last: &[&str]) -> bool {
         let mut history = history(&[], &["a", "b", "c"], last);
         for ((sequence, produce), life) in (7..).zip(&mut history.produces).zip(lives) {
-            (produce.sequence, produce.life) = (Some(sequence), life);
+            produce.sequence = Some(sequence);
+            produce.life = life;
         }
         check(&history).is_ok()
     }

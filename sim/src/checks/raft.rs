@@ -82,7 +82,9 @@ impl Raft {
     /// The process ended: state that was only in memory is gone.
     pub fn ended(&mut self, node_id: u64) {
         if let Some(seen) = self.nodes.get_mut(&node_id) {
-            (seen.cuts, seen.leads, seen.committed) = (0, None, None);
+            seen.cuts = 0;
+            seen.leads = None;
+            seen.committed = None;
         }
     }
 
@@ -362,7 +364,8 @@ mod tests {
 
     #[test]
     fn canary_the_committed_index_decreases_without_a_restart() {
-        let (later, earlier) = (node(1, (1, 9), (1, 8)), node(1, (1, 9), (1, 7)));
+        let later = node(1, (1, 9), (1, 8));
+        let earlier = node(1, (1, 9), (1, 7));
         assert!(sees(&[std::slice::from_ref(&later), std::slice::from_ref(&earlier)]).is_err());
         let mut raft = Raft::default();
         raft.see(&[later]).unwrap();

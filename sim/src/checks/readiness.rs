@@ -39,7 +39,8 @@ impl Readiness {
             if !health.has_cuts() {
                 return running.len();
             }
-            let (mut reached, mut new) = (BTreeSet::from([from]), vec![from]);
+            let mut reached = BTreeSet::from([from]);
+            let mut new = vec![from];
             while let Some(one) = new.pop() {
                 let next = running.iter().filter(|other| !health.is_cut(one, **other));
                 new.extend(next.filter(|other| reached.insert(**other)));
@@ -106,7 +107,8 @@ mod tests {
 
     /// Node 1 of three says after `ms` whether it is ready. The nodes in `running` run, and the links in `cut` are cut.
     fn after(ms: u64, running: &[u32], cut: &[(u32, u32)], ready: bool) -> (Result<(), String>, u64) {
-        let (mut readiness, mut health) = (Readiness::default(), Health::default());
+        let mut readiness = Readiness::default();
+        let mut health = Health::default();
         cut.iter().for_each(|(one, other)| health.cut(*one, *other, true));
         let running: BTreeSet<u32> = running.iter().copied().collect();
         readiness.see(0, &health, &running, &running, 3);
@@ -122,7 +124,9 @@ mod tests {
 
     #[test]
     fn a_link_that_works_again_may_bring_old_answers() {
-        let (mut readiness, mut health, running) = (Readiness::default(), Health::default(), BTreeSet::from([1]));
+        let mut readiness = Readiness::default();
+        let mut health = Health::default();
+        let running = BTreeSet::from([1]);
         health.cut(1, 2, true);
         readiness.see(0, &health, &running, &running, 3);
         health.cut(1, 2, false);
@@ -144,7 +148,9 @@ mod tests {
     fn a_paused_node_may_read_old_answers_when_it_continues() {
         const LATER: u64 = 60_000_000_000;
         for has_pause in [false, true] {
-            let (mut readiness, mut health, alone) = (Readiness::default(), Health::default(), BTreeSet::from([1]));
+            let mut readiness = Readiness::default();
+            let mut health = Health::default();
+            let alone = BTreeSet::from([1]);
             health.has_pause = has_pause;
             [0, LATER].into_iter().for_each(|now_ns| readiness.see(now_ns, &health, &alone, &alone, 3));
             assert_eq!(readiness.says(LATER, 1, true, 100, true).is_ok(), has_pause);

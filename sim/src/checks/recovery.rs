@@ -38,7 +38,9 @@ mod tests {
     use crate::history::{History, Restarted};
 
     fn restart(first_offset: u64, next_offset: u64) -> History {
-        let (acked_next_offset, tried_records, trims_done) = (5, 7, 0);
+        let acked_next_offset = 5;
+        let tried_records = 7;
+        let trims_done = 0;
         let restarted =
             Restarted { node: 1, at_ns: 1, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
         History { restarts: vec![restarted], ..History::default() }

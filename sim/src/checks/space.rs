@@ -15,7 +15,8 @@ pub fn live_bytes(history: &History) -> u64 {
 
 /// `segments` has the length of each segment of one node. A batch can make a segment longer than `segment_bytes_max`.
 pub fn check(segments: &[u64], live_bytes: u64, segment_bytes_max: u64) -> Result<(), String> {
-    let (bytes, largest) = (segments.iter().sum::<u64>(), segments.iter().copied().fold(segment_bytes_max, u64::max));
+    let bytes = segments.iter().sum::<u64>();
+    let largest = segments.iter().copied().fold(segment_bytes_max, u64::max);
     let bytes_max = live_bytes * 5 / 2 + THRESHOLD_SEGMENTS * segment_bytes_max + 3 * largest;
     if bytes > bytes_max {
         return Err(format!("has {bytes} bytes of segments for {live_bytes} live bytes; the limit is {bytes_max}"));

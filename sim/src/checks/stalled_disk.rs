@@ -108,7 +108,8 @@ mod tests {
     fn after(successor: Option<u64>, is_calm: bool, unsynced_bytes: usize) -> (Result<(), String>, u64) {
         let nodes = [node(1, Some(1), unsynced_bytes), node(2, successor, 0), node(3, None, 0)];
         let nodes: BTreeMap<u32, Observation> = (1..).zip(nodes).collect();
-        let (mut check, mut health) = (StalledDisk::default(), Health::default());
+        let mut check = StalledDisk::default();
+        let mut health = Health::default();
         health.stalled_disk(1, true, 0);
         (2..4).for_each(|number| health.node(number, is_calm, 0));
         let first = check.see(0, &health, &nodes, 3, 100);

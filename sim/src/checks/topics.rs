@@ -74,7 +74,8 @@ mod tests {
         histories.created("orders", 1, 1);
         histories.created("orders", 2, 2);
         let old = histories.topics.get_mut(&1).unwrap();
-        (old.deleting_ns, old.deleted_ns) = (Some(10), Some(20));
+        old.deleting_ns = Some(10);
+        old.deleted_ns = Some(20);
         histories[OLD] = history(&[(0, &["old"])], &["late"], &[]);
         histories[NEW] = history(&[(0, &["new"])], &[], &["new"]);
         histories.unplaced.push(("orders", Produce { values: vec![b"named".to_vec()], ..Produce::default() }));

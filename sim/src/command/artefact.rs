@@ -60,7 +60,8 @@ mod tests {
     use crate::plan::plan;
 
     fn failure(check: &str, trace_hash: &str) -> Failure {
-        let (check, trace_hash) = (check.to_owned(), trace_hash.to_owned());
+        let check = check.to_owned();
+        let trace_hash = trace_hash.to_owned();
         Failure {
             commit: "abc".to_owned(),
             check,

@@ -28,7 +28,8 @@ pub fn undeclared(fired: &BTreeMap<String, u64>) -> Vec<&str> {
 
 /// Why the sweep fails, if it does.
 pub fn failure(fired: &BTreeMap<String, u64>, size: Size, seeds: u64) -> Option<String> {
-    let (missing, undeclared) = (missing(fired, size, seeds), undeclared(fired));
+    let missing = missing(fired, size, seeds);
+    let undeclared = undeclared(fired);
     if !missing.is_empty() {
         return Some(format!("declared, but never happened in {seeds} seeds: {}", missing.join(", ")));
     }

@@ -62,7 +62,8 @@ impl Part {
     }
 
     fn read_all(self, directory: &Path) -> Result<(u64, Sums), String> {
-        let (mut parts, mut total) = (0, Sums::default());
+        let mut parts = 0;
+        let mut total = Sums::default();
         for index in 0..self.count {
             let file = directory.join(format!("part-{index}-of-{}.json", self.count));
             let error = |error: String| format!("{}: {error}", file.display());
@@ -89,7 +90,8 @@ impl Part {
 
     /// Other machines see the old file or the new one.
     fn replace(self, directory: &Path, name: &str, text: &str) -> Result<(), String> {
-        let (unfinished, file) = (directory.join(format!(".{name}.{}", self.index)), directory.join(name));
+        let unfinished = directory.join(format!(".{name}.{}", self.index));
+        let file = directory.join(name);
         write(&unfinished, text)?;
         fs::rename(&unfinished, &file).map_err(|error| format!("{}: {error}", file.display()))
     }

@@ -106,7 +106,8 @@ pub fn shrink_with(
     let plan = shrink_plan(before, &mut processes)?;
     let last = processes.run(&plan)?;
     processes.bar.finish_and_clear();
-    let (runs, spent) = (processes.runs, processes.left == 0);
+    let runs = processes.runs;
+    let spent = processes.left == 0;
     Ok(Some(Shrunk { plan, check, first, last, runs, wall_s: started.elapsed().as_secs_f64(), spent }))
 }
 
@@ -140,7 +141,8 @@ impl Trial for Processes<'_> {
         let tried = plans.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
         let each = plans[..tried].iter().enumerate();
         let files = each.map(|(nth, plan)| self.write(nth, plan)).collect::<Result<Vec<_>, _>>()?;
-        let (mut runs, mut failing) = (0, None);
+        let mut runs = 0;
+        let mut failing = None;
         run_plans(self.program, &files, self.jobs, |result| {
             if failed_check(&result).as_ref() == Some(&self.check) {
                 failing = Some(runs);

@@ -46,7 +46,8 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
     let mut sums = Sums::default();
     let mut trouble = None;
     let part = args.part.unwrap_or(Part::ALL);
-    let (seeds, jobs) = (part.of(&args.seeds)?, jobs(args.jobs));
+    let seeds = part.of(&args.seeds)?;
+    let jobs = jobs(args.jobs);
     let bar = bar(seeds.end - seeds.start);
     let program = this_program().map_err(|error| error.to_string())?;
     run_each(&program, &args.size.arguments(), seeds.clone(), jobs, |result| {
@@ -89,7 +90,8 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
 }
 
 fn print(result: &Result<Report, Broken>, seed: u64, size: Size, kept: Option<&PathBuf>) {
-    let (plan, again) = (size.plan(seed), size.again(seed));
+    let plan = size.plan(seed);
+    let again = size.again(seed);
     match result {
         Ok(report) => failure::print(report, &plan, &again),
         Err(broken) => failure::print_broken(broken, &plan, &again),

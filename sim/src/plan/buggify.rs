@@ -28,7 +28,8 @@ pub(super) fn draw(seed: u64, nodes: u32) -> Vec<Buggified> {
         let mut rng = keyed(seed, &["plan".into(), "buggify".into(), (*name).into()]);
         // At least a third of all seeds must relocate.
         let (chance, shares) = if *name == "early_relocation" { (0.48, [8, 4, 2, 1]) } else { (0.3, [64, 16, 4, 1]) };
-        let (is_on, share) = (rng.random_bool(chance), shares[rng.random_range(0..4usize)]);
+        let is_on = rng.random_bool(chance);
+        let share = shares[rng.random_range(0..4usize)];
         is_on.then(|| Buggified { point: (*name).to_owned(), per_mille: (per_mille_max / share).max(1) })
     });
     drawn.collect()

@@ -42,12 +42,14 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     let nodes = nodes.unwrap_or_else(|| draw_nodes(seed));
     let mut shape = keyed(seed, &["plan".into(), "shape".into()]);
     let mut trouble_ms = shape.random_range(8_000..20_000);
-    let (mut quiet, mut most) = (0.5, 4u64);
+    let mut quiet = 0.5;
+    let mut most = 4u64;
     if nodes > 1 {
         // A cluster has more kinds of fault, and most of them cause an election. With fewer faults and more time, the
         // cluster recovers in between, and the run reaches more states.
         let mut rng = keyed(seed, &["plan".into(), "density".into()]);
-        (quiet, most) = (rng.random_range(0.55..0.9), 3);
+        quiet = rng.random_range(0.55..0.9);
+        most = 3;
         trouble_ms += 4_000;
     }
     let mut faults = Vec::new();
@@ -171,7 +173,8 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         config.group_retention_ms = 2_000;
     }
     if has_large_batches {
-        (workload.record_bytes_max, workload.batch_records_max) = (4 << 10, 8);
+        workload.record_bytes_max = 4 << 10;
+        workload.batch_records_max = 8;
         // A request carries one or two such batches, so a node that was down catches up slowly.
         workload.pause_ms_mean = workload.pause_ms_mean.max(400);
     }
@@ -209,7 +212,9 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         faults.retain(|planned| planned.at_ms < at_ms && !matches!(planned.fault, Fault::Upgrade { .. }));
         let fault = draw(SCATTERED, nodes, &mut fault_stream(seed, SCATTERED, 0));
         faults.push(Planned { at_ms, node: Target::default(), fault });
-        (last_power_seed, previous_version, to_next_version) = (None, Vec::new(), false);
+        last_power_seed = None;
+        previous_version = Vec::new();
+        to_next_version = false;
     }
     // Only a node without peers must cope with a flipped bit by itself.
     let last_rot_seed = shape.random_bool(if nodes == 1 { 0.9 } else { 0.3 }).then(|| shape.random());
@@ -334,7 +339,8 @@ mod tests {
     #[test]
     fn a_mirror_changes_nothing_of_its_source_but_what_both_clusters_would_share() {
         for seed in 0..100 {
-            let (one, two) = (plan(seed, Some(3), false), plan(seed, Some(3), true));
+            let one = plan(seed, Some(3), false);
+            let two = plan(seed, Some(3), true);
             let Mirroring { destination, crashes, .. } = two.mirror.unwrap();
             assert_eq!(one.config, two.config);
             assert_eq!(Workload { kafka_operator: false, ..one.workload }, two.workload);
@@ -348,7 +354,8 @@ mod tests {
     #[test]
     fn a_second_cluster_is_there_where_it_is_asked_for_and_changes_the_first_ones_faults_alone() {
         for seed in 0..100 {
-            let (alone, mirrored) = (plan(seed, Some(3), false), plan(seed, Some(3), true));
+            let alone = plan(seed, Some(3), false);
+            let mirrored = plan(seed, Some(3), true);
             assert!(alone.mirror.is_none() && mirrored.mirror.is_some());
             assert!(mirrored.faults.iter().all(|planned| alone.faults.contains(planned)));
         }

@@ -54,8 +54,10 @@ impl Plan {
             kafka_operator: drawn.kafka_operator,
             ..Workload::default()
         };
-        (self.previous_version, self.to_next_version) = (Vec::new(), false);
-        (self.topics.life_ms_mean, self.topics.copier) = (0, false);
+        self.previous_version = Vec::new();
+        self.to_next_version = false;
+        self.topics.life_ms_mean = 0;
+        self.topics.copier = false;
         let mut rng = keyed(self.seed, &["plan".into(), "focus".into()]);
         focus(&mut self, &mut rng);
         self
@@ -78,17 +80,20 @@ impl Plan {
             Workload { record_bytes_max: 32, batch_records_max: 1, pause_ms_mean: 400, ..Workload::default() };
         if refused_writers > 0 {
             let workload = &mut self.workload;
-            (workload.refused_writers, workload.retention_ms_mean, workload.retention_bytes) =
-                (refused_writers, 500, 200 << 10);
+            workload.refused_writers = refused_writers;
+            workload.retention_ms_mean = 500;
+            workload.retention_bytes = 200 << 10;
         }
-        (self.network.loss_per_mille, self.buggify) = (0, Vec::new());
+        self.network.loss_per_mille = 0;
+        self.buggify = Vec::new();
         // A node that does not start for long would rightly be removed.
         self.last_rot_seed = None;
     }
 
     /// A few records fill a segment, and no other topic holds it back.
     fn small_segments(&mut self) {
-        (self.config.segment_bytes_max, self.topics) = (4 << 10, Topics::default());
+        self.config.segment_bytes_max = 4 << 10;
+        self.topics = Topics::default();
         self.workload.kafka_operator = false;
     }
 }
@@ -119,16 +124,19 @@ fn full_followers(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// Followers lose entries in each way, and repair their logs in between.
 fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
-    let (down_ms, seed) = (rng.random_range(1..=300), rng.random());
+    let down_ms = rng.random_range(1..=300);
+    let seed = rng.random();
     for what in [None, Some(Damage::Cut)] {
         plan.then(Target::Leader, Fault::LostWrites { for_ms: 1_500, down_ms, seed, what }, 2_500);
     }
     for number in 1..=plan.nodes {
-        let (point, power_seed) = (Point::MarkerRename, Some(rng.random()));
+        let point = Point::MarkerRename;
+        let power_seed = Some(rng.random());
         let loss = Fault::CrashAtPoint { point, skip: 0, at: At::Before, power_seed, within_ms: 1_500, down_ms };
         plan.then(Target::Node(number), loss, 0);
     }
-    let (hidden_ms, again_ms) = (rng.random_range(300..600), Some(rng.random_range(500..1_000)));
+    let hidden_ms = rng.random_range(300..600);
+    let again_ms = Some(rng.random_range(500..1_000));
     plan.then(Target::Leader, Fault::LostEnd { hidden_ms, away_ms: 4_500, down_ms, again_ms, seed }, 8_000);
     plan.then(Target::Leader, Fault::Misled { for_ms: 5_000, alone_ms: 2_000, down_ms }, 7_000);
     // The running node has only some of its segments open, and the damage must hit a record in one of them.
@@ -163,10 +171,13 @@ fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
 fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     let workload = &mut plan.workload;
-    (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 16 << 10, 100);
+    workload.retention_ms_mean = 500;
+    workload.retention_bytes = 16 << 10;
+    workload.pause_ms_mean = 100;
     // The first node leads, and has led for long enough that no other node may start a term.
     plan.trouble_ms += 1_000;
-    let (away, down_ms) = (Target::Node(plan.nodes), rng.random_range(1..=300));
+    let away = Target::Node(plan.nodes);
+    let down_ms = rng.random_range(1..=300);
     plan.then(away, Fault::Isolate { way: Way::Both, clients: false, for_ms: 7_000 }, 1_500);
     // Three nodes would have no majority without the second one's disk.
     let change = if plan.nodes > 3 { Fault::Wipe { down_ms } } else { Fault::NewAddress { down_ms } };
@@ -181,10 +192,13 @@ fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// when it writes them. In the end, an operator replaces it.
 fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 64 << 10;
-    (plan.workload.record_bytes_max, plan.workload.pause_ms_mean, plan.trouble_ms) = (2 << 10, 80, 2_000);
+    plan.workload.record_bytes_max = 2 << 10;
+    plan.workload.pause_ms_mean = 80;
+    plan.trouble_ms = 2_000;
     for _ in 0..12 {
         plan.then(Target::Node(2), Fault::StalledDisk { for_ms: 500 }, 490);
-        let (point, power_seed) = (Point::StoreSync, Some(rng.random()));
+        let point = Point::StoreSync;
+        let power_seed = Some(rng.random());
         let loss = Fault::CrashAtPoint { point, skip: 1, at: At::Before, power_seed, within_ms: 300, down_ms: 1 };
         plan.then(Target::Node(2), loss, 510);
     }
@@ -198,7 +212,8 @@ fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     let workload = &mut plan.workload;
-    (workload.retention_ms_mean, workload.pause_ms_mean) = (500, 50);
+    workload.retention_ms_mean = 500;
+    workload.pause_ms_mean = 50;
     workload.retention_age_ms = rng.random_range(1_500..=2_000);
     plan.trouble_ms = 4_000;
     plan.then(Target::Leader, Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(1_500) }, 2_000);
@@ -218,11 +233,15 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.buggify.retain(|it| !["early_relocation", "late_read"].contains(&&*it.point));
     plan.buggify.push(Buggified { point: "late_read".to_owned(), per_mille: 300 });
     let workload = &mut plan.workload;
-    (workload.retention_ms_mean, workload.retention_bytes, workload.pause_ms_mean) = (500, 8 << 10, 40);
-    (workload.record_bytes_max, workload.backup_ms_mean) = (1 << 10, 2_000);
+    workload.retention_ms_mean = 500;
+    workload.retention_bytes = 8 << 10;
+    workload.pause_ms_mean = 40;
+    workload.record_bytes_max = 1 << 10;
+    workload.backup_ms_mean = 2_000;
     plan.trouble_ms = FORMED_MS;
     if plan.nodes > 1 {
-        let (point, cut_off) = (Point::StartRename, |for_ms| Fault::Isolate { way: Way::Both, clients: false, for_ms });
+        let point = Point::StartRename;
+        let cut_off = |for_ms| Fault::Isolate { way: Way::Both, clients: false, for_ms };
         let crash =
             Fault::CrashAtPoint { point, skip: 0, at: At::After, power_seed: None, within_ms: 1_700, down_ms: 1_800 };
         // The first node leads.
@@ -231,7 +250,9 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
         plan.then(Target::Node(2), cut_off(3_300), 3_300);
     }
     for _ in 0..3 {
-        let (point, power_seed, node) = (Point::StartRename, Some(rng.random()), plan.any_node(rng));
+        let point = Point::StartRename;
+        let power_seed = Some(rng.random());
+        let node = plan.any_node(rng);
         let loss = Fault::CrashAtPoint { point, skip: 0, at: At::After, power_seed, within_ms: 1_500, down_ms: 1 };
         plan.then(node, Fault::SlowDisk { for_ms: 2_000, step_ms_max: 20, power_seed: None }, 0);
         plan.then(node, loss, 2_500);
@@ -242,7 +263,8 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// producer that has several batches on the way.
 fn filling_disk(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 64 << 10;
-    (plan.workload.record_bytes_max, plan.workload.pause_ms_mean) = (4 << 10, 20);
+    plan.workload.record_bytes_max = 4 << 10;
+    plan.workload.pause_ms_mean = 20;
     plan.trouble_ms = 300;
     let free_bytes = rng.random_range(RESERVE_BYTES / 8..RESERVE_BYTES / 4);
     plan.then(Target::Leader, Fault::DiskFull { for_ms: 1_500, free_bytes }, 1_600);
@@ -268,7 +290,8 @@ fn failing_purge(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 
 /// Each step on a blocking thread takes long, also the change of a policy. Tails fall far behind.
 fn slow_node(plan: &mut Plan, rng: &mut ChaCha12Rng) {
-    (plan.config.access_control, plan.workload.slow_tails) = (true, 2);
+    plan.config.access_control = true;
+    plan.workload.slow_tails = 2;
     plan.trouble_ms = 3_000;
     let step_ms_max = rng.random_range(100..=300);
     plan.then(Target::Leader, Fault::SlowDisk { for_ms: 6_000, step_ms_max, power_seed: None }, 6_000);
@@ -276,6 +299,8 @@ fn slow_node(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 
 /// The only writer knows how much the partition has, and sets a size limit just above it.
 fn limit_after_a_trim(plan: &mut Plan, _: &mut ChaCha12Rng) {
-    (plan.config.segment_bytes_max, plan.topics, plan.trouble_ms) = (32 << 10, Topics::default(), 10_000);
+    plan.config.segment_bytes_max = 32 << 10;
+    plan.topics = Topics::default();
+    plan.trouble_ms = 10_000;
     plan.workload = Workload { producers: 0, exactly_once: 0, trimming_writers: 1, ..Workload::default() };
 }

@@ -106,7 +106,8 @@ impl Plan {
         // The points are global: those of the source also apply to the destination.
         destination.buggify.clear();
         // If a node refused to start because of a flipped bit, the mirror would wait for it.
-        (destination.last_rot_seed, self.last_rot_seed) = (None, None);
+        destination.last_rot_seed = None;
+        self.last_rot_seed = None;
         let mut crashes: Vec<MirrorCrash> = (0..rng.random_range(0..=5))
             .map(|_| MirrorCrash {
                 at_ms: rng.random_range(200..self.trouble_ms),

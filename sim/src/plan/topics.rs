@@ -34,7 +34,8 @@ pub(super) fn draw(seed: u64) -> Topics {
     let life_ms_mean = if rng.random_bool(0.6) { rng.random_range(500..=5_000) } else { 0 };
     // The busy partition stays, so that the checks see its records at the end.
     let staying = partitions.iter().sum::<u32>() - if life_ms_mean > 0 { *last } else { 0 };
-    let (busy, copier) = (rng.random_range(0..=staying as usize), rng.random_bool(0.3));
+    let busy = rng.random_range(0..=staying as usize);
+    let copier = rng.random_bool(0.3);
     Topics { partitions, busy, life_ms_mean, copier, has_old: rng.random_bool(0.5) }
 }
 

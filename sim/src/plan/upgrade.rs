@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn each_node_of_some_clusters_is_upgraded_once_and_one_of_them_may_go_back() {
-        let (mut rolling, mut back) = (0, 0);
+        let mut rolling = 0;
+        let mut back = 0;
         for plan in (0..200).map(|seed| plan(seed, Some(3), false)) {
             let upgrades = upgrades(&plan);
             if plan.previous_version.is_empty() {

@@ -104,7 +104,8 @@ mod tests {
     fn nodes_and_two_faults_that_are_needed_together_stay() {
         let kinds = |plan: &Plan| plan.faults.iter().map(|planned| planned.fault.kind()).collect::<Vec<_>>();
         let all = kinds(&large());
-        let (one, other) = (all[0], all[all.len() - 1]);
+        let one = all[0];
+        let other = all[all.len() - 1];
         let least = shrunk(&large(), usize::MAX, |plan| {
             plan.nodes >= 3 && kinds(plan).contains(&one) && kinds(plan).contains(&other)
         });

@@ -83,7 +83,8 @@ impl Supervisor {
     pub(super) fn break_connections(&mut self, mut breaking: Breaking) {
         let Breaking { at, other, left, every_ms } = breaking;
         let this = &self.nodes[at].machine;
-        let (number, here) = (this.number, this.ip());
+        let number = this.number;
+        let here = this.ip();
         let others = self
             .machines()
             .filter(|machine| machine.number != number && other.is_none_or(|other| machine.number == other));

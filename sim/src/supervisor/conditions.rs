@@ -26,7 +26,8 @@ impl Supervisor {
     /// `>2`: node 2 does not hear this node. `<2`: this node does not hear node 2. `clients`: a client is cut off from
     /// this node.
     fn cut_from(&self, node: &Watched) -> String {
-        let (here, mut cut) = (node.machine.id, Vec::new());
+        let here = node.machine.id;
+        let mut cut = Vec::new();
         for other in self.machines().filter(|other| other.number != node.machine.number) {
             match (self.links.is_cut((here, other.id)), self.links.is_cut((other.id, here))) {
                 (true, true) => cut.push(format!("<>{}", other.number)),

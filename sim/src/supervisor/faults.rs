@@ -47,7 +47,8 @@ pub(super) struct Flap {
 impl Supervisor {
     pub(super) fn begin(&mut self, target: Target, fault: Fault) {
         let at = self.resolve(target);
-        let (number, kind) = (at + 1, fault.kind());
+        let number = at + 1;
+        let kind = fault.kind();
         self.world.event(match fault.has_target() && self.nodes.len() > 1 {
             true => format!("fault on node {number}: {fault:?}"),
             false => format!("fault {fault:?}"),
@@ -236,7 +237,8 @@ impl Supervisor {
             Fault::DiskErrors { what, path, for_ms } => {
                 self.world.fired(kind);
                 node.failing += 1;
-                let (what, every) = (what.into(), u64::MAX);
+                let what = what.into();
+                let every = u64::MAX;
                 node.inject(what, Some(path.clone()), 0, every);
                 self.after_ms(for_ms, Action::EndDiskErrors { at, what, path });
             }
@@ -255,7 +257,8 @@ impl Supervisor {
             Fault::Reconfigure { segment_bytes_max, index_rows_max, prewrite_bytes, down_ms } => {
                 self.world.fired(kind);
                 node.machine.reconfigure(|config| {
-                    (config.segment_bytes_max, config.index_rows_max) = (segment_bytes_max, index_rows_max);
+                    config.segment_bytes_max = segment_bytes_max;
+                    config.index_rows_max = index_rows_max;
                     config.prewrite_bytes = prewrite_bytes;
                 });
                 self.crash(at, None);
@@ -270,7 +273,8 @@ impl Supervisor {
                 let lives = self.nodes[to as usize - 1].machine.lives();
                 let life = lives.load(Ordering::Relaxed);
                 let was_down = self.world.agent(to).is_none();
-                let (world, under_way) = (self.world.clone(), self.transfers.clone());
+                let world = self.world.clone();
+                let under_way = self.transfers.clone();
                 // The transfer may fail or come too late; the checks must hold in both cases.
                 drop(handle.spawn(async move {
                     let transferred = agent.node().membership().transfer_leader(Some(node_id)).await;
@@ -325,7 +329,8 @@ impl Supervisor {
         let this = &self.nodes[at].machine;
         let there = self.machines().find(|machine| machine.number == other && machine.number != this.number);
         let Some(there) = there else { return };
-        let (this, there) = ((this.id, this.ip()), (there.id, there.ip()));
+        let this = (this.id, this.ip());
+        let there = (there.id, there.ip());
         let links = directed(vec![(this.0, there.0)], way);
         let addresses = if way == Way::In { vec![(there.1, this.1)] } else { vec![(this.1, there.1)] };
         let addresses = [addresses, if way == Way::Both { vec![(there.1, this.1)] } else { vec![] }].concat();

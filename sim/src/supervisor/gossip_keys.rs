@@ -16,7 +16,8 @@ impl Supervisor {
             return;
         }
         self.world.fired("gossip_key_rotation");
-        let (old, new) = (self.gossip_key, self.gossip_key + 1);
+        let old = self.gossip_key;
+        let new = self.gossip_key + 1;
         self.gossip_key = new;
         let mut after_ms = 0;
         for numbers in [vec![old, new], vec![new, old], vec![new]] {

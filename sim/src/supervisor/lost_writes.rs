@@ -59,7 +59,8 @@ impl Supervisor {
         let machine = &self.nodes[at].machine;
         let Some(agent) = self.world.agent(machine.number) else { return };
         self.world.fired("lost_writes");
-        let (files, life) = (files(&machine.disk), machine.life());
+        let files = files(&machine.disk);
+        let life = machine.life();
         let last = agent.node().monitor().observe().last;
         let until_ns = now_ns() + for_ms * 1_000_000;
         self.lose_writes(Earlier { at, life, files, last, until_ns, down_ms, seed, what });

@@ -44,7 +44,10 @@ impl Supervisor {
     pub(super) fn new_disk(&mut self, at: usize) {
         self.crash(at, None);
         let node = &mut self.nodes[at];
-        (node.armed, node.full, node.failing, node.departed) = (None, false, 0, None);
+        node.armed = None;
+        node.full = false;
+        node.failing = 0;
+        node.departed = None;
         node.forget_answer();
         node.machine.disk.wipe();
         let number = node.machine.number;
@@ -73,12 +76,15 @@ impl Supervisor {
     pub(super) fn see_departed(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(departed) = &mut node.departed else { return };
-        let (node_id, since, number) = (departed.node_id, departed.since, node.machine.number);
+        let node_id = departed.node_id;
+        let since = departed.since;
+        let number = node.machine.number;
         if departed.out_ns.is_none() && node.stopping.is_none() && self.world.is_out(node_id, since) {
             departed.out_ns = Some(now_ns());
             self.world.fired("taken_out");
         }
-        let (out_ns, knows) = (departed.out_ns, self.world.knows_that_it_is_out(number));
+        let out_ns = departed.out_ns;
+        let knows = self.world.knows_that_it_is_out(number);
         match out_ns {
             // A node of the last release does not tell the others that they were removed, and is not told.
             Some(_) if knows || self.world.lock().has_old_release() => {

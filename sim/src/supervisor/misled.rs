@@ -83,7 +83,8 @@ impl Supervisor {
         let (leader, _) = self.world.leader().filter(|(leader, _)| *leader != misleading.number)?;
         if !misleading.filled {
             misleading.filled = true;
-            let (machine, bytes) = (self.nodes[leader as usize - 1].machine.id, self.plan.config.segment_bytes_max);
+            let machine = self.nodes[leader as usize - 1].machine.id;
+            let bytes = self.plan.config.segment_bytes_max;
             drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, machine, bytes as usize)));
         }
         let follows = |number: u32| number != leader && number != misleading.number;

@@ -285,7 +285,9 @@ impl Supervisor {
             node.armed = None;
             node.forget_answer();
             sim::set_udp_muted(node.machine.id, false);
-            (node.full, node.slow, node.failing) = (false, false, 0);
+            node.full = false;
+            node.slow = false;
+            node.failing = 0;
             node.machine.disk.clear_faults();
             node.skew.rate = 1.0;
             sim::set_skew(node.machine.id, node.skew);
@@ -317,7 +319,8 @@ impl Supervisor {
     pub async fn rot(&mut self, seed: u64, wait_max: Duration) -> (u32, Rotten) {
         let at = if self.nodes.len() > 1 { seed as usize / 7 % self.nodes.len() } else { 0 };
         // Damage in a batch without a seal looks like a torn tail. A node seals its last batch after 100 ms.
-        let (mut operations, end_ns) = (None, now_ns() + wait_max.as_nanos() as u64);
+        let mut operations = None;
+        let end_ns = now_ns() + wait_max.as_nanos() as u64;
         while operations.replace(self.nodes[at].machine.disk.operations()) != operations && now_ns() < end_ns {
             self.settle(Duration::from_millis(500)).await;
         }
@@ -386,7 +389,8 @@ impl Supervisor {
         let state = |node: &Watched| {
             let number = node.machine.number;
             let Some(agent) = self.world.agent(number) else { return format!("node {number} is down") };
-            let (node_id, seen) = (agent.identity().node_id, agent.node().monitor().observe());
+            let node_id = agent.identity().node_id;
+            let seen = agent.node().monitor().observe();
             let serves = if self.world.serves(number) { "serves" } else { "does not serve" };
             let stopping = if node.stopping.is_some() { ", stops" } else { "" };
             let short = |ids: &[u64]| ids.iter().map(|id| format!("{:04x}", id >> 48)).collect::<Vec<_>>().join(" ");
@@ -675,7 +679,8 @@ impl Supervisor {
             let reached = |client: &NodeId| !self.links.is_cut((*client, id)) && !self.links.is_cut((id, *client));
             world.health.reach(node.machine.number, self.clients.iter().all(reached), now_ns);
             for other in self.machines().filter(|other| other.number < node.machine.number) {
-                let (this, there) = (node.machine.id, other.id);
+                let this = node.machine.id;
+                let there = other.id;
                 let hampered = |link| self.links.is_cut(link) || self.is_slow(link);
                 let whole = !hampered((this, there)) && !hampered((there, this));
                 world.health.link(node.machine.number, other.number, whole, now_ns);

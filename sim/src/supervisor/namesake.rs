@@ -22,7 +22,8 @@ impl Supervisor {
         }
         let machine = Handle::current().create_node().name("namesake").ip(config.rpc_addr.ip()).build();
         self.namesakes.push(machine.id());
-        let (world, disk) = (self.world.clone(), Arc::new(SimDisk::new(self.plan.seed)));
+        let world = self.world.clone();
+        let disk = Arc::new(SimDisk::new(self.plan.seed));
         drop(machine.spawn(async move {
             match Agent::start(config, disk).await {
                 Ok(agent) if agent.node().membership().committed_member().await.is_ok() => {

@@ -49,7 +49,8 @@ impl Supervisor {
         drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], bytes)));
         let until_ns = now_ns() + for_ms * 1_000_000;
         let restart_ns = restarts.then(|| now_ns() + WRITE_MS * 1_000_000);
-        let (met, newest) = (false, None);
+        let met = false;
+        let newest = None;
         self.outvoting(Outvoting { number, links, until_ns, met, newest, restart_ns, after_ops, at, armed });
     }
 

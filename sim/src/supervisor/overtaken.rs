@@ -34,7 +34,8 @@ impl Supervisor {
         self.links.cut(&directed(out.clone(), Way::In));
         let here = self.nodes[number as usize - 1].machine.id;
         drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here, 0)));
-        let (now_ns, ms) = (now_ns(), 1_000_000);
+        let now_ns = now_ns();
+        let ms = 1_000_000;
         self.overtaking(Overtaking {
             number,
             out,
@@ -54,7 +55,8 @@ impl Supervisor {
         }
         let has_trimmed = self.trim_away(&mut overtaking);
         if has_trimmed || now_ns() >= overtaking.until_ns {
-            let (last_index, trimmed) = (overtaking.last_index, overtaking.trimmed.values().sum::<u64>());
+            let last_index = overtaking.last_index;
+            let trimmed = overtaking.trimmed.values().sum::<u64>();
             self.world.event(format!(
                 "overtaken ends: the new leader's log ended at {last_index:?} and {trimmed} records are trimmed; the \
                  old leader's last entries are trimmed: {has_trimmed}"
@@ -88,7 +90,8 @@ impl Supervisor {
             return true;
         }
         for place in self.world.living() {
-            let (trimmed, (_, next)) = (overtaking.trimmed.entry(place).or_default(), range(&agent, place));
+            let trimmed = overtaking.trimmed.entry(place).or_default();
+            let (_, next) = range(&agent, place);
             if next > *trimmed {
                 let records = std::mem::replace(trimmed, next)..next;
                 drop(tokio::spawn(workload::read_and_trim(self.world.clone(), leader, asked, place, records)));

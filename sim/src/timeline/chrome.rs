@@ -17,7 +17,8 @@ impl Timeline {
             // Slices in one row must nest, so each kind of band has its own row.
             let row = rows.row(band.subject, band.kind);
             let named = format!("{} {}", band.kind, band.text);
-            let (ts, dur) = (us(band.from_ns), us(band.to_ns - band.from_ns));
+            let ts = us(band.from_ns);
+            let dur = us(band.to_ns - band.from_ns);
             rows.trace.push(json!({
                 "ph": "X", "name": named.trim_end(), "cat": band.kind, "pid": row.0, "tid": row.1, "ts": ts, "dur": dur,
             }));
@@ -30,10 +31,13 @@ impl Timeline {
             }));
         }
         for (id, message) in self.messages.iter().enumerate() {
-            let (from, to) = (rows.row(message.from, "messages"), rows.row(message.to, "messages"));
+            let from = rows.row(message.from, "messages");
+            let to = rows.row(message.to, "messages");
             let (sent_ns, arrived_ns) = self.ends(message);
             for (row, at_ns, flow) in [(from, sent_ns, "s"), (to, arrived_ns, "f")] {
-                let (text, kind, ts) = (&message.text, message.kind, us(at_ns));
+                let text = &message.text;
+                let kind = message.kind;
+                let ts = us(at_ns);
                 // An arrow must start and end in a slice.
                 rows.trace.push(json!({
                     "ph": "X", "name": text, "cat": kind, "pid": row.0, "tid": row.1, "ts": ts, "dur": 1.0,

@@ -35,7 +35,8 @@ impl Timeline {
         });
         let messages = self.messages.iter().map(|message| {
             let (sent_ns, arrived_ns) = self.ends(message);
-            let (from, to) = (lanes[&message.from], lanes[&message.to]);
+            let from = lanes[&message.from];
+            let to = lanes[&message.to];
             json!([sent_ns, arrived_ns, from, to, message.kind, message.text])
         });
         let bands = self.bands.iter().filter_map(|band| {

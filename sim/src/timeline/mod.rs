@@ -109,7 +109,8 @@ pub(crate) mod sample {
     /// Three nodes, a client, one message in each direction, a crash, and a violation at 2 s.
     pub fn timeline() -> Timeline {
         let mut recording = Recording::default();
-        let (node, client) = (Subject::Node(1), Subject::Client(7));
+        let node = Subject::Node(1);
+        let client = Subject::Client(7);
         recording.message(Message {
             at_ns: 1_000_000_000,
             from: client,

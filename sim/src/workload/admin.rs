@@ -86,7 +86,9 @@ pub(super) async fn noted(
 /// Sets a retention now and then, and removes it again. The node may only trim what the retention allows.
 /// All topics draw the same limits, so that their records expire together and segments go.
 pub async fn retention(maker: Maker) {
-    let (plan, world, place) = (&maker.plan, &maker.world, maker.place);
+    let plan = &maker.plan;
+    let world = &maker.world;
+    let place = maker.place;
     let places = world.lock().history.places_of(place.topic_id);
     if plan.workload.retention_ms_mean == 0 || plan.old_topic() == Some(place.topic) {
         return;

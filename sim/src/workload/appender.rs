@@ -11,7 +11,8 @@ pub async fn append(mut maker: Maker) {
         let soon = maker.plan.workload.pause_ms_mean / 8;
         madsim::time::sleep(pause(soon, &mut maker.rng)).await;
         let (call, records) = maker.call(Produce::default());
-        let (called_ns, count) = (now_ns(), records.len() as u64);
+        let called_ns = now_ns();
+        let count = records.len() as u64;
         let conditions = Conditions { expected_offset: Some(expected), ..Conditions::default() };
         let answer = caller.client().produce_if(records, &conditions).await;
         answered(&maker.world, maker.client, call, &answer);

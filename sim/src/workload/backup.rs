@@ -29,7 +29,8 @@ pub struct BackupMachine {
 impl BackupMachine {
     pub fn build(plan: &Plan, node: &NodeHandle) -> BackupMachine {
         let disk = SimDisk::new(keyed(plan.seed, &["backup disk".into(), u64::from(plan.site).into()]).next_u64());
-        let (id, down) = (node.id(), Arc::new(Notify::new()));
+        let id = node.id();
+        let down = Arc::new(Notify::new());
         let notify = down.clone();
         disk.on_down(Box::new(move || {
             sim::halt(id);
@@ -78,7 +79,8 @@ impl BackupMachine {
     pub async fn complete(&self, plan: &Plan, world: &World) -> Option<Target> {
         let mut caller = Caller::new(plan, BACKUP);
         loop {
-            let (node, acked) = (caller.node(), acked_ends(world));
+            let node = caller.node();
+            let acked = acked_ends(world);
             let taken = self.spawn(take(self.disk.clone(), Caller::of(plan, node))).await.expect("the machine is up");
             judge(world, &acked, &taken);
             if world.complained() {
@@ -171,7 +173,8 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
             };
             let mut records: Vec<Copied> = Vec::new();
             while first_offset + (records.len() as u64) < end {
-                let (location, from) = (writer.state().topics.location(id), first_offset + records.len() as u64);
+                let location = writer.state().topics.location(id);
+                let from = first_offset + records.len() as u64;
                 let read = reader.values(location, from, end, 256, 1 << 20);
                 for record in read.map_err(|error| error.to_string())? {
                     records.push(Copied::new(record));

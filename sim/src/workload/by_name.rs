@@ -15,7 +15,8 @@ struct ByName {
 }
 
 pub async fn work(plan: Plan, world: World) {
-    let (caller, cluster) = (Caller::new(&plan, BY_NAME), cluster::find(BY_NAME, &plan));
+    let caller = Caller::new(&plan, BY_NAME);
+    let cluster = cluster::find(BY_NAME, &plan);
     let mut client = ByName { world, caller, cluster, rng: keyed(plan.seed, &["by name".into()]), made: 0 };
     let topics = plan.topics();
     while !client.world.stopping() {
@@ -83,7 +84,8 @@ impl ByName {
 
 /// Reads the first record of a partition, and notes which topic has the name. Returns whether the node answered.
 pub async fn read(world: World, client: Client, topic: &'static str, partition: u32) -> bool {
-    let (known, called_ns) = (world.lock().history.find((topic, partition)), now_ns());
+    let known = world.lock().history.find((topic, partition));
+    let called_ns = now_ns();
     let reading = async {
         let mut tail = client.topic(topic).partition(partition).consume_stream(Start::Earliest).await?;
         let record = tail.next().await.transpose()?;

@@ -100,7 +100,9 @@ pub fn is_out_of_sequence(error: &Error) -> bool {
 pub async fn callers(mut maker: Maker) {
     let cluster = find_topic(maker.client, &maker.plan, maker.place);
     let call = |maker: &mut Maker| {
-        let (cluster, world, client) = (cluster.partition(maker.move_on()), maker.world.clone(), maker.client);
+        let cluster = cluster.partition(maker.move_on());
+        let world = maker.world.clone();
+        let client = maker.client;
         let (call, mut records) = maker.call_with(1, Produce::default());
         async move {
             let settled = cluster.produce(records.remove(0)).await;
@@ -133,7 +135,8 @@ const TOO_LARGE_BYTES: usize = 17 << 10;
 /// second producer stops at its first failure. The client replaces a producer that has ended.
 pub async fn pipeline(mut maker: Maker) {
     let cluster = find_topic(maker.client, &maker.plan, maker.place);
-    let (mut life, mut sequence) = (0, 0);
+    let mut life = 0;
+    let mut sequence = 0;
     while !maker.is_over() {
         life += 1;
         let continue_on_error = maker.rng.random_bool(0.5);
@@ -153,11 +156,13 @@ pub async fn pipeline(mut maker: Maker) {
         let (sent, deliveries) = mpsc::unbounded_channel();
         let deadline = continue_on_error.then_some(delivery_timeout);
         let settling = tokio::spawn(settle(maker.world.clone(), maker.client, deliveries, deadline));
-        let (mut ended, until_ns) = (false, now_ns() + pause(8_000, &mut maker.rng).as_nanos() as u64);
+        let mut ended = false;
+        let until_ns = now_ns() + pause(8_000, &mut maker.rng).as_nanos() as u64;
         while !maker.is_over() && !ended && now_ns() < until_ns {
             for _ in 0..maker.rng.random_range(1..=4) {
-                let (client, partition, in_order) =
-                    (maker.client, maker.move_on(), (!continue_on_error).then_some(life));
+                let client = maker.client;
+                let partition = maker.move_on();
+                let in_order = (!continue_on_error).then_some(life);
                 let noted = Produce { client, sequence: Some(sequence), in_order, life, ..Produce::default() };
                 let (call, record) = if maker.rng.random_bool(0.01) {
                     producer::single(&maker.world, maker.place, TOO_LARGE_BYTES, noted)

@@ -158,9 +158,11 @@ impl Registered {
     fn raise_epoch(&mut self, world: &World, place: Place) {
         world.fired("epoch_raised");
         let next = &mut self.next[place.partition as usize];
-        (next.epoch, next.sequence) = (next.epoch + 1, 0);
+        next.epoch = next.epoch + 1;
+        next.sequence = 0;
         for open in self.open.iter_mut().filter(|open| open.call.place == place) {
-            (open.position, open.maybe) = (*next, false);
+            open.position = *next;
+            open.maybe = false;
             *next = next.after(open.records.len() as u32);
         }
     }

@@ -56,7 +56,8 @@ pub async fn read_old(maker: Maker, node: u32) {
     let mut caller = Caller::of(&plan, node).at(place);
     loop {
         madsim::time::sleep(pause(150, &mut rng)).await;
-        let (first, end) = (world.starts_at(place), world.lock().history[place].acked_next_offset());
+        let first = world.starts_at(place);
+        let end = world.lock().history[place].acked_next_offset();
         if first < end {
             let start = Start::Offset(rng.random_range(first..=first.midpoint(end)));
             let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
@@ -135,7 +136,8 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
     let called_ns = now_ns();
     match client.fetch(fetch).await {
         Ok(records) => {
-            let (first, last) = (records.first()?.offset, records.last()?.offset);
+            let first = records.first()?.offset;
+            let last = records.last()?.offset;
             if let Start::Offset(asked) = fetch.start
                 && asked != first
             {

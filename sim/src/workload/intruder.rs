@@ -142,8 +142,10 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         return super::kafka::intruder::try_to(call, topic, at).await;
     }
     let channel = channel(at).expect("an address");
-    let (mut log, mut admin) = (LogClient::new(channel.clone()), AdminClient::new(channel.clone()));
-    let (topic, partition) = (topic.to_owned(), Some(0));
+    let mut log = LogClient::new(channel.clone());
+    let mut admin = AdminClient::new(channel.clone());
+    let topic = topic.to_owned();
+    let partition = Some(0);
     let stolen = || ProduceRequest {
         topic: topic.clone(),
         record: Some(Record { value: "stolen".into(), ..Record::default() }),
@@ -151,7 +153,8 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
     };
     let consume = ConsumeRequest { topic: topic.clone(), partition, ..ConsumeRequest::default() };
     // The tenant's topic gives no permission for a group with its name.
-    let (mut groups, group) = (GroupServiceClient::new(channel.clone()), OF_THE_TENANT.to_owned());
+    let mut groups = GroupServiceClient::new(channel.clone());
+    let group = OF_THE_TENANT.to_owned();
     match call {
         "GetOffsets" => groups.get_offsets(GetOffsetsRequest { group, ..Default::default() }).await.map(drop),
         "CommitOffsets" => groups.commit_offsets(CommitOffsetsRequest { group, ..Default::default() }).await.map(drop),

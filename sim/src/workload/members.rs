@@ -34,7 +34,8 @@ struct Life<'a> {
 impl Member {
     /// `machine` is the one that runs this task. `pauser` runs the tasks that end its pauses.
     pub async fn work(self, machine: NodeId, pauser: NodeHandle) {
-        let (client, world) = (self.client, &self.world);
+        let client = self.client;
+        let world = &self.world;
         let mut rng = keyed(self.plan.seed, &["member".into(), u64::from(client).into()]);
         loop {
             let timeout = Duration::from_millis(rng.random_range(1_000..2_500));
@@ -89,7 +90,8 @@ impl Member {
         let Member { client, plan, world } = self;
         let strategies = vec![Strategy::ALL[keyed(plan.seed, &[group.into()]).random_range(0..3usize)]];
         let commit_every = Duration::from_millis(500 << (client % 3));
-        let (session_timeout, rebalance_timeout) = (timeout, timeout);
+        let session_timeout = timeout;
+        let rebalance_timeout = timeout;
         let options =
             ConsumerOptions { strategies, session_timeout, rebalance_timeout, commit_every, ..Default::default() };
         loop {
@@ -113,7 +115,8 @@ impl Life<'_> {
     }
 
     async fn poll(&mut self, rng: &mut ChaCha12Rng) {
-        let (Member { client, world, .. }, group) = (self.member, self.group);
+        let Member { client, world, .. } = self.member;
+        let group = self.group;
         madsim::time::sleep(pause(5, rng)).await;
         self.process();
         let Ok(polled) = clock::timeout(5 * POLL_EVERY, self.consumer.poll(rng.random_range(1..200))).await else {
@@ -131,7 +134,8 @@ impl Life<'_> {
             }
         };
         let Some(first) = records.first() else { return self.changed() };
-        let (place, offset) = (self.topic.with(first.partition), first.offset);
+        let place = self.topic.with(first.partition);
+        let offset = first.offset;
         world.event(format!(
             "consumer {client} of group {group} gets {} records from offset {offset} of {place}",
             records.len()
@@ -155,7 +159,8 @@ impl Life<'_> {
     }
 
     fn changed(&mut self) {
-        let (Member { client, world, .. }, partitions) = (self.member, self.consumer.partitions());
+        let Member { client, world, .. } = self.member;
+        let partitions = self.consumer.partitions();
         world.event(format!("consumer {client} of group {} has the partitions {partitions:?}", self.group));
         if partitions.is_empty() {
             self.revoked_in = Some(world.term());
@@ -201,7 +206,8 @@ async fn committed(caller: &mut Caller, plan: &Plan, world: &World) -> Option<Ve
     let called_ns = now_ns();
     let found = caller.client().topic(topic.topic).committed(WORKERS).await.inspect_err(|_| caller.failed()).ok()?;
     let checked = |found: seedlog_client::GroupPartition| {
-        let (place, offset) = (topic.with(found.partition), found.offset.unwrap_or(0));
+        let place = topic.with(found.partition);
+        let offset = found.offset.unwrap_or(0);
         check_committed(world, WORKERS, place, called_ns, found.offset.map(u64::cast_signed));
         let first_offset = world.starts_at(place);
         let reached = world.lock().groups.reaches(WORKERS, place, offset, first_offset);

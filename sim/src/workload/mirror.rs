@@ -33,7 +33,8 @@ impl MirrorMachine {
             look_every: Duration::from_millis(mirroring.look_every_ms),
             ..MirrorOptions::default()
         };
-        let (source, destination) = (plan.clone(), (*mirroring.destination).clone());
+        let source = plan.clone();
+        let destination = (*mirroring.destination).clone();
         let here = Arc::new(Here { source, destination, options, world: world.clone() });
         let ip = "10.50.0.1".parse().expect("an address");
         let living = here.clone();
@@ -72,14 +73,16 @@ impl MirrorMachine {
         let here = self.here.clone();
         let seen = async move {
             let mirror = here.mirror();
-            let (mut position, mut moved_ns) = (0, now_ns());
+            let mut position = 0;
+            let mut moved_ns = now_ns();
             while !here.world.complained() {
                 if let Ok(status) = mirror.status().await {
                     if status.lag() == 0 {
                         return true;
                     }
                     if copied(&status) != position {
-                        (position, moved_ns) = (copied(&status), now_ns());
+                        position = copied(&status);
+                        moved_ns = now_ns();
                     }
                 }
                 if now_ns() - moved_ns > stall_max.as_nanos() as u64 {
@@ -96,7 +99,8 @@ impl MirrorMachine {
 
     /// Compares each partition with its copy, and tells the destination's world `there` about the copies.
     pub async fn compare(&self, there: &World) {
-        let (here, there) = (self.here.clone(), there.clone());
+        let here = self.here.clone();
+        let there = there.clone();
         let node = Handle::current().get_node(self.id()).expect("it is up");
         let comparing = async move {
             join_all(here.world.living().into_iter().map(|place| here.compare(place, &there))).await;
@@ -110,7 +114,8 @@ impl MirrorMachine {
     /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `wait_max` this
     /// time.
     pub async fn behind(&self, restored: &Plan, wait_max: Duration) {
-        let (here, restored) = (self.here.clone(), restored.clone());
+        let here = self.here.clone();
+        let restored = restored.clone();
         self.end();
         let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
         if clock::timeout(wait_max, node.spawn(async move { here.behind(&restored).await })).await.is_err() {

@@ -460,7 +460,8 @@ impl Clients {
     /// Removes all fences and retentions, so that every client can produce and nothing more is trimmed.
     pub async fn free_the_log(&self, plan: &Plan, world: &World) {
         let free = |place| {
-            let (mut caller, world) = (Caller::new(plan, READER).at(place), world.clone());
+            let mut caller = Caller::new(plan, READER).at(place);
+            let world = world.clone();
             self.reader.spawn(async move {
                 fencer::unfence(&mut caller, &world, place).await;
                 admin::keep_everything(caller).await;

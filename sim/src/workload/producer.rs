@@ -86,7 +86,8 @@ impl Maker {
     }
 
     pub async fn pause(&mut self) {
-        let (usual_ms, is_old) = (self.plan.workload.pause_ms_mean, self.plan.old_topic() == Some(self.place.topic));
+        let usual_ms = self.plan.workload.pause_ms_mean;
+        let is_old = self.plan.old_topic() == Some(self.place.topic);
         // The last pause must end long before the run does.
         let mean_ms = if is_old { (16 * usual_ms).min(800) } else { usual_ms };
         madsim::time::sleep(pause(mean_ms, &mut self.rng)).await;
@@ -151,7 +152,8 @@ impl Producer {
                 continue;
             };
             let (called, mut calls) = mpsc::unbounded_channel();
-            let (world, client) = (maker.world.clone(), maker.client);
+            let world = maker.world.clone();
+            let client = maker.client;
             // Answers come in the order of the calls. After an error, the outcome of the remaining calls is unknown.
             let answering = tokio::spawn(async move {
                 while let Some(call) = calls.recv().await {
@@ -194,7 +196,8 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
     let offsets =
         answer.iter().map(|it| format!(", offsets {}..{}", it.first_offset, it.first_offset + u64::from(it.count)));
     world.event(format!("producer {client} call {call}: {answer:?}{}", offsets.collect::<String>()));
-    let (place, count) = (call.place, world.lock().history[call].values.len());
+    let place = call.place;
+    let count = world.lock().history[call].values.len();
     match answer {
         Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {
             world.complain("topics", format!("call {call} of client {client} went elsewhere: {produced:?}"));

@@ -47,7 +47,8 @@ pub async fn read_all(plan: Plan, world: World) {
 }
 
 async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): (u64, u64)) {
-    let (mut caller, mut rng) = (Caller::new(plan, READER).at(place), keyed(0, &["reader".into()]));
+    let mut caller = Caller::new(plan, READER).at(place);
+    let mut rng = keyed(0, &["reader".into()]);
     let (first, last) = read(&mut caller, &world, &mut rng, place, (first, next)).await;
     let last = last.into_iter().map(|(record, at_ns)| {
         let Record { offset, value, append_time_ms, .. } = record;
@@ -126,7 +127,8 @@ pub async fn read_damaged(plan: Plan, world: World, node: u32) {
 /// `others`: whether the node has peers with the damaged entries.
 async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, others: bool) {
     let expected = world.lock().history[place].last.clone();
-    let (mut at, mut refusals) = (0, 0);
+    let mut at = 0;
+    let mut refusals = 0;
     while at < expected.len() && refusals < 5 {
         let start = Start::Offset(expected[at].offset);
         let fetch = Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO };
@@ -135,7 +137,8 @@ async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, o
                 for record in records {
                     let Some(seen) = expected.get(at) else { break };
                     if (record.offset, &record.value[..]) != (seen.offset, &seen.value[..]) {
-                        let (found, value) = (show(&record.value), show(&seen.value));
+                        let found = show(&record.value);
+                        let value = show(&seen.value);
                         let what = format!(
                             "after a bit flipped, offset {} of {place} has {found} instead of {value}",
                             seen.offset

@@ -69,7 +69,8 @@ async fn restore(mut target: Target, config: seedlog_agent::Config) -> Result<Ar
 }
 
 async fn register(plan: Plan) -> Vec<u64> {
-    let (mut caller, mut ids) = (Caller::new(&plan, BACKUP), Vec::new());
+    let mut caller = Caller::new(&plan, BACKUP);
+    let mut ids = Vec::new();
     while ids.len() < REGISTRATIONS {
         ids.push(caller.insist(|client| async move { client.register_producer().await }).await);
     }
@@ -83,7 +84,8 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     topics.confirm().await?;
     let topic = topics.local(WRAPPING).ok_or("the new topic is missing")?;
     let partition = topic.partition(0).ok_or("the new partition is missing")?;
-    let (id, before) = (topics.register_producer().await?, ProducerSequence::SEQUENCE_MAX - (plan.seed % 4) as u32);
+    let id = topics.register_producer().await?;
+    let before = ProducerSequence::SEQUENCE_MAX - (plan.seed % 4) as u32;
     let batch = claiming(before)?.with_producer(Some(ProducerSequence { id, epoch: 0, sequence: 0 }));
     partition.produce(seedlog_log::Append { partition: partition.id(), conditions: Default::default(), batch }).await?;
 

@@ -48,15 +48,18 @@ pub fn copier(from: Post, to: Post) -> (impl Future<Output = ()>, impl Future<Ou
 /// `next` notes the next record of the input, if there is one.
 async fn work(mut maker: Maker, next: impl Fn(&mut Maker, Produce) -> Option<(CallId, Record)>) {
     let cluster = cluster::find_topic(maker.client, &maker.plan, maker.place);
-    let (mut kept, mut sequence) = (None::<Stored>, 0);
+    let mut kept = None::<Stored>;
+    let mut sequence = 0;
     while !maker.is_over() {
         madsim::time::sleep(pause(300, &mut maker.rng)).await;
         let Some(stored) = &mut kept else {
-            let (sequences, input) = (vec![0; maker.partitions() as usize], VecDeque::new());
+            let sequences = vec![0; maker.partitions() as usize];
+            let input = VecDeque::new();
             kept = cluster.register_producer().await.ok().map(|producer_id| Stored { producer_id, sequences, input });
             continue;
         };
-        let (count, life) = (maker.rng.random_range(1..=RUN_RECORDS_MAX), stored.producer_id);
+        let count = maker.rng.random_range(1..=RUN_RECORDS_MAX);
+        let life = stored.producer_id;
         for _ in stored.input.len()..count {
             sequence += 1;
             let noted = Produce { sequence: Some(sequence), in_order: Some(life), life, ..Produce::default() };

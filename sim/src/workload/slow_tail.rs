@@ -10,7 +10,8 @@ const BATCHES: usize = 8;
 const BATCH_RECORDS: u32 = 260;
 
 pub async fn fall_behind(mut maker: Maker) {
-    let (world, number) = (maker.world.clone(), maker.client);
+    let world = maker.world.clone();
+    let number = maker.client;
     let mut caller = maker.caller();
     maker.plan.workload.record_bytes_max = 0;
     madsim::time::sleep(pause(maker.plan.trouble_ms / 4, &mut maker.rng)).await;
@@ -46,11 +47,15 @@ pub async fn fall_behind(mut maker: Maker) {
 async fn read(maker: &mut Maker, from: u64, count: u64) -> u64 {
     let Maker { client, place, rng, plan, world, .. } = maker;
     // With 0, each message has one record, as for the clients of the book. The client library never asks for that.
-    let (node, max_records) = (rng.random_range(1..=plan.nodes), [0, 1, 4_096][rng.random_range(0..3)]);
-    let (mut read, mut next) = (Vec::new(), from);
+    let node = rng.random_range(1..=plan.nodes);
+    let max_records = [0, 1, 4_096][rng.random_range(0..3)];
+    let mut read = Vec::new();
+    let mut next = from;
     let reading = async {
         let mut log = LogClient::new(seedlog_runtime::rpc::channel(&address(plan.site, node)).expect("an address"));
-        let (topic, topic_id, partition) = (place.topic.to_owned(), Some(place.topic_id), Some(place.partition));
+        let topic = place.topic.to_owned();
+        let topic_id = Some(place.topic_id);
+        let partition = Some(place.partition);
         let request =
             ConsumeRequest { topic, topic_id, partition, offset: from, max_records, ..ConsumeRequest::default() };
         let mut tail = log.consume_stream(request).await?.into_inner();

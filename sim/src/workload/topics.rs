@@ -63,7 +63,8 @@ async fn create(client: Client, partitions: u32) -> Result<u32, Error> {
 async fn delete(caller: &mut Caller, world: &World, place: Place) {
     let Place { topic, topic_id, .. } = place;
     // The checks cannot read these records at the end.
-    let (client, places) = (caller.client().clone(), world.lock().history.places_of(topic_id));
+    let client = caller.client().clone();
+    let places = world.lock().history.places_of(topic_id);
     let read = |place| reader::read_some(bound(client.clone(), place), world.clone(), ADMIN, place, 0..u64::MAX);
     let _ = clock::timeout(CALL_MAX, join_all(places.into_iter().map(read))).await;
 
@@ -108,7 +109,9 @@ impl Post {
     /// The same for a client that never ends by itself.
     pub async fn read<F: Future<Output = ()>>(self, work: impl Fn(Maker) -> F) {
         let until_deleted = move |maker: Maker| {
-            let (world, place, stays) = (maker.world.clone(), maker.place, !maker.plan.deletes(maker.place.topic));
+            let world = maker.world.clone();
+            let place = maker.place;
+            let stays = !maker.plan.deletes(maker.place.topic);
             let working = work(maker);
             async move {
                 if stays {

@@ -8,7 +8,9 @@ const RECORDS_OF_A_SEGMENT: u64 = 8;
 
 /// Only the deleted records exceed the limit, so the check *retention* allows the leader no trim.
 pub async fn work(mut maker: Maker) {
-    let (world, place, client) = (maker.world.clone(), maker.place, maker.client);
+    let world = maker.world.clone();
+    let place = maker.place;
+    let client = maker.client;
     let bytes = (maker.plan.config.segment_bytes_max / RECORDS_OF_A_SEGMENT) as usize;
     let mut caller = maker.caller();
     while !maker.is_over() {

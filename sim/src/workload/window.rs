@@ -15,7 +15,8 @@ pub fn fill_window(
 ) {
     let Some(node) = Handle::current().get_node(machine) else { return };
     let Some(place) = world.busy() else { return };
-    let (world, plan) = (world.clone(), plan.clone());
+    let world = world.clone();
+    let plan = plan.clone();
     drop(node.spawn(async move {
         let producer = cluster::find_at(WINDOW, &plan, place).producer(ProducerOptions {
             // Each record is a full batch, so the producer sends it without waiting for earlier answers.

@@ -72,7 +72,8 @@ pub fn check(history: &History) -> Result<(), Violation> {
     }
     for call in &history.calls {
         let fail = |what| Err(Violation { check: "linearizable", what, at_ns: Some(call.returned_ns) });
-        let (end, start) = (ends.before(call.called_ns), starts.before(call.called_ns));
+        let end = ends.before(call.called_ns);
+        let start = starts.before(call.called_ns);
         match call.said {
             Said::Range { next, .. } | Said::Next { next } | Said::Since { found: None, next, .. } if next < end => {
                 return fail(format!(

@@ -110,7 +110,8 @@ fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
     let there_at = |offset: u64| there.range(offset..).next().map_or(i64::MAX, |(_, at)| *at);
     let missing_at = |offset: u64| missing.range(..=offset).next_back().map_or(i64::MIN, |(_, at)| *at);
     // The earliest time at which the log can have reached an offset, and the latest time at which it grew past it.
-    let (mut reached, mut passed) = (BTreeMap::from([(0, i64::MIN)]), BTreeMap::new());
+    let mut reached = BTreeMap::from([(0, i64::MIN)]);
+    let mut passed = BTreeMap::new();
     appends.iter().fold(i64::MIN, |earliest, (at, end, called, _)| {
         let earliest = earliest.max(*called).max(missing_at(*at));
         reached.insert(*end, earliest);
@@ -128,7 +129,8 @@ fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
             Op::End { next } => (reached.get(&next)?, passed.get(&next).unwrap_or(&i64::MAX)),
             Op::Hit { .. } => (&call_time, &return_time),
         };
-        let (call_time, return_time) = (call_time.max(*earliest), return_time.min(*latest));
+        let call_time = call_time.max(*earliest);
+        let return_time = return_time.min(*latest);
         (call_time <= return_time).then(|| Operation { call_time, return_time, ..operation.clone() })
     };
     operations.iter().map(narrow).collect()
@@ -143,7 +145,8 @@ fn explain(operations: &[Operation<Log>]) -> String {
     let now = returns.get(wrong).copied().unwrap_or(i64::MAX);
     let known = until(operations, now);
     let last = known.iter().filter(|operation| operation.return_time == now).map(|last| {
-        let (client, called_s) = (last.client_id.unwrap_or_default(), last.call_time as f64 / 1e9);
+        let client = last.client_id.unwrap_or_default();
+        let called_s = last.call_time as f64 / 1e9;
         format!("client {client}, which called at {called_s:.6} s: {:?}", last.op)
     });
     let last: Vec<String> = last.collect();
@@ -209,7 +212,8 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
         operations.push(operation(call.client, call.called_ns, call.returned_ns, op));
     }
     // Gaps: offsets of which no known call is the owner.
-    let (mut next, mut gaps) = (0, Vec::new());
+    let mut next = 0;
+    let mut gaps = Vec::new();
     for (at, count) in &taken {
         gaps.extend(next..*at);
         next = next.max(at + count);

@@ -54,7 +54,9 @@ struct Made {
 /// Runs some clients against one log at the same time; each call takes effect in its middle. Also returns the final
 /// log.
 fn run(rng: &mut ChaCha12Rng) -> (Vec<Made>, Log) {
-    let (mut log, mut made, mut free) = (Log(Vec::new()), Vec::new(), [0u64; 3]);
+    let mut log = Log(Vec::new());
+    let mut made = Vec::new();
+    let mut free = [0u64; 3];
     let mut moments = Vec::new();
     for value in 0..rng.random_range(2..8u32) {
         let thread = rng.random_range(0..free.len());
@@ -127,7 +129,9 @@ fn ours(made: &[Made], log: &Log) -> bool {
                     (Ret::At(at), Some(at_ns)) => Outcome::Acked { first_offset: *at as u64, at_ns: *at_ns },
                     _ => Outcome::Unknown,
                 };
-                let (client, values, called_ns) = (*thread, vec![bytes(*value)], *called);
+                let client = *thread;
+                let values = vec![bytes(*value)];
+                let called_ns = *called;
                 history.produces.push(Produce { client, values, called_ns, outcome, ..Produce::default() });
                 continue;
             }
@@ -166,7 +170,8 @@ fn both_find_an_order_for_a_linearizable_history() {
 #[test]
 fn both_agree_on_a_history_that_was_changed() {
     let mut rng = ChaCha12Rng::seed_from_u64(2);
-    let (mut refused, mut passed) = (0, 0);
+    let mut refused = 0;
+    let mut passed = 0;
     for _ in 0..4_000 {
         let (made, log) = run(&mut rng);
         let mut made = with_answers(made);
@@ -181,17 +186,20 @@ fn both_agree_on_a_history_that_was_changed() {
             },
             // Moves a start or an answer to another time, but never into another call of the same client.
             1 => {
-                let (thread, called) = (made[at].thread, made[at].called);
+                let thread = made[at].thread;
+                let called = made[at].called;
                 let before = made.iter().filter(|made| made.thread == thread && made.called < called);
                 let floor = before.filter_map(|made| made.returned).max().unwrap_or(0);
                 made[at].called = rng.random_range(floor + 1..=called.max(floor + 1));
             }
             _ => {
-                let (first, called) = (made[at].returned, made[at].called);
+                let first = made[at].returned;
+                let called = made[at].called;
                 made[at].returned = first.map(|returned| rng.random_range(called + 1..=returned.max(called + 1)));
             }
         }
-        let (theirs, ours) = (theirs(&made, &log), ours(&made, &log));
+        let theirs = theirs(&made, &log);
+        let ours = ours(&made, &log);
         assert_eq!(theirs, ours, "{made:#?} {log:?}");
         if ours { passed += 1 } else { refused += 1 }
     }

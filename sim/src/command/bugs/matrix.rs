@@ -123,7 +123,8 @@ mod tests {
 
     fn row(name: &str, counts: &[Option<u64>]) -> Row {
         let checks = ["raft".to_owned(), "liveness".to_owned()].into();
-        let (counts, commit) = (counts.to_vec(), "abc".to_owned());
+        let counts = counts.to_vec();
+        let commit = "abc".to_owned();
         Row { name: name.to_owned(), counts, seeds: 100, checks, faults_left: Some(2), commit }
     }
 

@@ -98,10 +98,13 @@ fn chosen<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> 
 
 fn measure(bug: &Bug, program: &Path, args: &BugsArgs) -> Result<Row, String> {
     let size = Size { nodes: bug.nodes, mirror: bug.mirror };
-    let (mut counts, mut checks, mut first) = (Vec::new(), BTreeSet::new(), None);
+    let mut counts = Vec::new();
+    let mut checks = BTreeSet::new();
+    let mut first = None;
     for range in 0..args.ranges {
         let seeds = range * RANGE..range * RANGE + args.seeds;
-        let (mut tried, mut caught) = (0, None);
+        let mut tried = 0;
+        let mut caught = None;
         run_each(program, &size.arguments(), seeds, jobs(args.jobs), |result| {
             tried += 1;
             caught = failed_check(&result);

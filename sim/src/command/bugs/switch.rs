@@ -32,9 +32,11 @@ pub struct Change(Vec<Function>);
 
 impl Switched {
     pub fn new(source: &str) -> Switched {
-        let (mut functions, mut next) = (Vec::new(), Function::default());
+        let mut functions = Vec::new();
+        let mut next = Function::default();
         // The line that ends the current function, from its signature on.
-        let (mut end, mut is_in_body) = (None, false);
+        let mut end = None;
+        let mut is_in_body = false;
         for line in source.split_inclusive('\n') {
             if is_in_body && end.as_deref() != Some(line) {
                 next.body += line;

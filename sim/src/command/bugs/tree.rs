@@ -28,7 +28,8 @@ impl Tree {
     /// Creates the copy under `directory`, next to its own target directory. With a shared target directory, cargo
     /// would confuse the crates of both trees and could leave a patched crate in the normal build.
     pub fn new(root: &Path, directory: &Path) -> Result<Tree, String> {
-        let (path, target) = (directory.join("tree"), directory.join("target"));
+        let path = directory.join("tree");
+        let target = directory.join("target");
         let is_new = !target.exists();
         for directory in [&path, &target] {
             std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
@@ -76,7 +77,8 @@ impl Tree {
     /// The variant has the name of the patch's file.
     pub fn patched(&self, patch: &Path) -> Result<Variant, String> {
         let scratch = tempfile::tempdir().map_err(|error| format!("a temporary directory: {error}"))?;
-        let (scratch, text) = (scratch.path(), read(patch)?);
+        let scratch = scratch.path();
+        let text = read(patch)?;
         let files: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
         files.iter().try_for_each(|file| copy(&self.root.join(file), &scratch.join(file)))?;
         // Without a repository of its own, git would apply the patch to a surrounding one.

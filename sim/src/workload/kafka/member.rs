@@ -27,7 +27,8 @@ struct Member {
 }
 
 pub async fn work(maker: Maker) {
-    let (session, (group, instance_id, now)) = (Session::new(&maker), Default::default());
+    let session = Session::new(&maker);
+    let (group, instance_id, now) = Default::default();
     let mut member = Member { maker, session, group, instance_id, now, sent: -1 };
     for number in 0.. {
         if member.maker.is_over() {
@@ -61,9 +62,10 @@ impl Member {
                     }
                 }
                 _ => {
-                    let (Identity { id: member_id, generation }, new_term) =
-                        (self.now.clone(), self.maker.world.term());
-                    let (group, instance_id) = (self.group.clone(), self.instance_id.clone());
+                    let Identity { id: member_id, generation } = self.now.clone();
+                    let new_term = self.maker.world.term();
+                    let group = self.group.clone();
+                    let instance_id = self.instance_id.clone();
                     let beat = self.session.call(HeartbeatRequest { group, generation, member_id, instance_id }).await;
                     if beat.is_some_and(|it| self.passes("a heartbeat", it.error)) && new_term > term {
                         self.maker.world.fired("generation_outlived_a_leader");
@@ -134,7 +136,8 @@ impl Member {
 
     /// Asks for the next generation, or starts again as a static member. Then commits with the earlier identity.
     async fn join_again(&mut self) -> Option<()> {
-        let (earlier, restarts) = (self.now.clone(), self.instance_id.is_some() && self.maker.rng.random_bool(0.5));
+        let earlier = self.now.clone();
+        let restarts = self.instance_id.is_some() && self.maker.rng.random_bool(0.5);
         if restarts {
             self.now.id.clear();
         }
@@ -152,7 +155,9 @@ impl Member {
     }
 
     async fn commit(&mut self, Identity { id: member_id, generation }: Identity, offset: i64) -> Option<ErrorCode> {
-        let (place, group, instance_id) = (self.maker.place, self.group.clone(), self.instance_id.clone());
+        let place = self.maker.place;
+        let group = self.group.clone();
+        let instance_id = self.instance_id.clone();
         let topics =
             by_topic(place, vec![OffsetToCommit { partition: place.partition as i32, offset, ..Default::default() }]);
         let request = OffsetCommitRequest { group, generation, member_id, instance_id, topics, ..Default::default() };

@@ -26,11 +26,14 @@ struct Epoch {
 }
 
 pub async fn produce(mut maker: Maker) {
-    let (mut session, mut life, mut last) = (Session::new(&maker), 0, None);
+    let mut session = Session::new(&maker);
+    let mut life = 0;
+    let mut last = None;
     while !maker.is_over() {
         maker.back_off().await;
         let Some(start) = start(&mut maker, &mut session, last).await else { continue };
-        (life, last) = (life + 1, Some(start));
+        life = life + 1;
+        last = Some(start);
         let open = (0..maker.partitions()).map(|_| Vec::new()).collect();
         let mut epoch = Epoch { life, next: vec![start; maker.partitions() as usize], open, made: 0 };
         while !maker.is_over() && epoch.exchange(&mut maker, &mut session).await {}
@@ -80,7 +83,8 @@ impl Epoch {
             let mut answers = responses.iter().map(|response| {
                 response.topics.iter().flat_map(|topic| &topic.partitions).find(|it| it.partition == number)
             });
-            let (mut acked, mut is_first) = (0, true);
+            let mut acked = 0;
+            let mut is_first = true;
             for open in open.iter_mut() {
                 let error = open.settle(maker, answers.next().flatten(), is_first);
                 goes_on &= error != ErrorCode::POLICY_VIOLATION;
@@ -112,7 +116,8 @@ impl Epoch {
             if self.open[partition].len() == WINDOW_MAX {
                 continue;
             }
-            let (life, sequence) = (self.life, Some(self.made));
+            let life = self.life;
+            let sequence = Some(self.made);
             let (call, records) = maker.call(Produce { sequence, life, in_order: Some(life), ..Produce::default() });
             // The timestamps of producers have no order.
             let now_ms = now_ns() / 1_000_000 + maker.rng.random_range(0..1_000);
@@ -142,12 +147,14 @@ impl Epoch {
 impl Open {
     /// Notes the answer, and returns its code. `is_first` says that all earlier batches of the partition are acknowledged.
     fn settle(&mut self, maker: &Maker, answer: Option<&ProducedPartition>, is_first: bool) -> ErrorCode {
-        let (Maker { world, client, .. }, call) = (maker, self.call);
+        let Maker { world, client, .. } = maker;
+        let call = self.call;
         let (error, first_offset) = answer.map_or((ErrorCode::REQUEST_TIMED_OUT, -1), |it| (it.error, it.base_offset));
         match error {
             ErrorCode::NONE => {
                 let Place { topic_id, partition, .. } = call.place;
-                let (first_offset, count) = (first_offset.cast_unsigned(), self.batch.count());
+                let first_offset = first_offset.cast_unsigned();
+                let count = self.batch.count();
                 let is_repeated = matches!(world.lock().history[call].outcome, Outcome::Acked { .. });
                 world.fired(if is_repeated { "kafka_batch_repeated" } else { "kafka_batch_acked" });
                 if self.batch.producer().is_some_and(|it| it.after(count).sequence < it.sequence) {

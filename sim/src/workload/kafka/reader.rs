@@ -69,9 +69,11 @@ impl Reader {
     /// The partition must have reached `offset` before this call. The error is OFFSET_OUT_OF_RANGE.
     async fn fetch(&mut self, offset: u64, max_wait_ms: i32) -> Option<Result<Vec<Record>, ErrorCode>> {
         let Maker { client, place, ref mut rng, ref world, .. } = self.maker;
-        let (partition, max_bytes) = (place.partition.cast_signed(), 1 << rng.random_range(6..18));
+        let partition = place.partition.cast_signed();
+        let max_bytes = 1 << rng.random_range(6..18);
         let asked = FetchPartition { partition, offset: offset.cast_signed(), max_bytes, ..FetchPartition::default() };
-        let (called_ns, is_first) = (now_ns(), self.session.connection.is_none());
+        let called_ns = now_ns();
+        let is_first = self.session.connection.is_none();
         let fetched = self.session.fetch(place.topic, self.topic_id, asked, max_wait_ms).await?;
         let next = fetched.high_watermark.cast_unsigned();
         let complain = |what| {
