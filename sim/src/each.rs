@@ -26,7 +26,7 @@ impl Broken {
     }
 }
 
-/// The name of the check that failed first, or the cause of a missing report; `None` if all is well.
+/// The name of the check that failed first, or the cause of a missing report; `None` if the run passed.
 pub fn failed_check(result: &Result<Report, Broken>) -> Option<String> {
     match result {
         Ok(report) => report.violations.first().map(|first| first.check.clone()),
@@ -88,6 +88,7 @@ fn run_all(
             let Some((seed, arguments)) = runs.next() else { break };
             running.push_back((seed, start(program, &arguments)?));
         }
+
         let Some((seed, child)) = running.pop_front() else { return Ok(()) };
         if !take(finish(seed, child)?) {
             for (_, mut child) in running {

@@ -46,8 +46,8 @@ impl Default for Health {
 
 impl Health {
     /// Sets whether the node is up and undisturbed.
-    pub fn node(&mut self, number: u32, well: bool, now_ns: u64) {
-        turn(self.nodes.entry(number).or_default(), well, now_ns);
+    pub fn node(&mut self, number: u32, is_healthy: bool, now_ns: u64) {
+        turn(self.nodes.entry(number).or_default(), is_healthy, now_ns);
     }
 
     /// Sets whether two nodes reach each other in both directions.
@@ -57,9 +57,10 @@ impl Health {
 
     /// Sets whether nothing passes between two nodes, in either direction.
     pub fn cut(&mut self, one: u32, other: u32, is_cut: bool) {
-        match is_cut {
-            true => _ = self.cut.insert(pair(one, other)),
-            false => _ = self.cut.remove(&pair(one, other)),
+        if is_cut {
+            self.cut.insert(pair(one, other));
+        } else {
+            self.cut.remove(&pair(one, other));
         }
     }
 
@@ -76,16 +77,17 @@ impl Health {
         turn(self.reach.entry(number).or_insert(Some(0)), whole, now_ns);
     }
 
-    /// Sets whether the network is as the plan configures it, and no transfer of the leadership is in progress.
+    /// Sets whether the network is as the plan configures it, and no leadership transfer is in progress.
     pub fn network(&mut self, calm: bool, now_ns: u64) {
         turn(&mut self.network, calm, now_ns);
     }
 
     /// Sets whether the node's disk finishes no write.
     pub fn stalled_disk(&mut self, number: u32, is_stalled: bool, now_ns: u64) {
-        match is_stalled {
-            true => _ = self.stalled_disks.entry(number).or_insert(now_ns),
-            false => _ = self.stalled_disks.remove(&number),
+        if is_stalled {
+            self.stalled_disks.entry(number).or_insert(now_ns);
+        } else {
+            self.stalled_disks.remove(&number);
         }
     }
 
@@ -149,8 +151,8 @@ fn pair(one: u32, other: u32) -> (u32, u32) {
     (one.min(other), one.max(other))
 }
 
-fn turn(since: &mut Since, well: bool, now_ns: u64) {
-    *since = if well { since.or(Some(now_ns)) } else { None };
+fn turn(since: &mut Since, is_healthy: bool, now_ns: u64) {
+    *since = if is_healthy { since.or(Some(now_ns)) } else { None };
 }
 
 #[cfg(test)]

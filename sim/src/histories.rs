@@ -45,18 +45,18 @@ impl fmt::Display for CallId {
     }
 }
 
-/// A topic whose creation an answer has confirmed.
+/// A topic whose creation a response has confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownTopic {
     pub name: &'static str,
     pub partitions: u32,
     /// When a client first asked to delete the topic.
     pub deleting_ns: Option<u64>,
-    /// When an answer confirmed the deletion.
+    /// When a response confirmed the deletion.
     pub deleted_ns: Option<u64>,
 }
 
-/// An answer said whether a topic exists.
+/// A response said whether a topic exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Existence {
     pub client: u32,
@@ -115,14 +115,16 @@ impl Histories {
         self.living().into_iter().find(|place| (place.topic, place.partition) == (topic, partition))
     }
 
-    /// When an answer confirmed the deletion of the topic.
+    /// When a response confirmed the deletion of the topic.
     pub fn deleted_ns(&self, topic_id: u32) -> Option<u64> {
         self.topics.get(&topic_id)?.deleted_ns
     }
 
     /// Changes the history of each partition of a known topic.
     pub fn each_of(&mut self, topic_id: u32, change: impl Fn(&mut History)) {
-        self.places_of(topic_id).into_iter().for_each(|place| change(&mut self[place]));
+        for place in self.places_of(topic_id) {
+            change(&mut self[place]);
+        }
     }
 
     /// The produce calls of all partitions.
@@ -149,7 +151,7 @@ impl Histories {
             let named = unplaced.iter().filter(|(topic, _)| *topic == place.topic);
             history.produces.extend(named.map(|(_, produce)| produce.clone()));
             if self.topics.get(&place.topic_id).is_some_and(|topic| topic.deleted_ns.is_some()) {
-                // The answer with the partition's end may have been lost.
+                // The response with the partition's end may have been lost.
                 let end = history.deleted_at.unwrap_or_else(|| history.tried_records());
                 history.deleted_at = Some(end);
                 history.last_range = (end, end);
@@ -167,7 +169,7 @@ impl Index<Place> for Histories {
     }
 }
 
-/// An answer may name a partition before its creation is confirmed.
+/// A response may name a partition before its creation is confirmed.
 impl IndexMut<Place> for Histories {
     fn index_mut(&mut self, place: Place) -> &mut History {
         self.partitions.entry(place).or_default()

@@ -1,4 +1,4 @@
-//! What the clients did in one partition, and which answers they got. The checks use only this, and never the nodes'
+//! What the clients did in one partition, and which responses they got. The checks use only this, and never the nodes'
 //! internal state. They call the records of a partition its log.
 
 use std::collections::BTreeMap;
@@ -25,14 +25,14 @@ pub struct Produce {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Outcome {
-    /// There is no answer, or the answer does not tell whether the records are in the log.
+    /// There is no response, or the response does not tell whether the records are in the log.
     #[default]
     Unknown,
     Acked {
         first_offset: u64,
         at_ns: u64,
     },
-    /// The answer says that nothing was appended.
+    /// The response says that nothing was appended.
     Refused,
 }
 
@@ -46,7 +46,7 @@ pub struct Seen {
     pub at_ns: u64,
 }
 
-/// The answer to a call that is not a produce call.
+/// The response to a call that is not a produce call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
     pub client: u32,
@@ -91,7 +91,7 @@ pub struct FenceCall {
     pub token: u64,
     pub required: bool,
     pub called_ns: u64,
-    /// When the answer confirmed the fence.
+    /// When the response confirmed the fence.
     pub returned_ns: Option<u64>,
 }
 
@@ -177,7 +177,7 @@ pub struct History {
     pub restarts: Vec<Restarted>,
     /// Unanswered trims by number: each may have trimmed the log up to this offset.
     pub trims_open: BTreeMap<u64, u64>,
-    /// The highest trim point that an answer confirmed.
+    /// The highest trim point that a response confirmed.
     pub trims_done: u64,
     /// Whether the reader reached the end of the log after heal. If not, another check fails, and `last` says nothing.
     pub complete: bool,
@@ -230,11 +230,10 @@ impl History {
             return self.starts.iter().rfind(|start| start.at_ns <= at_ns).map_or(0, |start| start.first_offset);
         }
         let may_trim = |limit: &Limit| limit.called_ns <= at_ns && (limit.bytes_max > 0 || limit.age_ms_max > 0);
-        match self.limits.iter().any(may_trim) {
-            true if self.complete => self.last_range.0,
-            true => u64::MAX,
-            false => self.trims_asked(),
+        if !self.limits.iter().any(may_trim) {
+            return self.trims_asked();
         }
+        if self.complete { self.last_range.0 } else { u64::MAX }
     }
 
     /// Clients may have trimmed the log up to this offset.
@@ -242,7 +241,7 @@ impl History {
         self.trims_open.values().copied().max().unwrap_or(0).max(self.trims_done)
     }
 
-    /// An answer confirmed the last limit. An earlier limit without an answer may still come into force.
+    /// A response confirmed the last limit. An earlier limit without a response may still come into force.
     pub fn limit_confirmed(&mut self, at_ns: u64) {
         let Some((last, earlier)) = self.limits.split_last_mut() else { return };
         last.confirmed = true;
@@ -251,7 +250,7 @@ impl History {
         }
     }
 
-    /// Notes a trim point that a node has.
+    /// Records a trim point that a node has.
     pub fn starts_at(&mut self, first_offset: u64, at_ns: u64, is_by_retention: bool) {
         if self.starts.last().map_or(0, |last| last.first_offset) < first_offset {
             let asked = if is_by_retention { 0 } else { self.trims_asked() };

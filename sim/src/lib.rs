@@ -1,5 +1,6 @@
-//! The simulation: a seed or a TOML file gives a plan, and the plan runs in one process with simulated time, network and
-//! disks. Real agents run on simulated machines, clients note their calls and answers, and the checks judge them.
+//! The simulation: a seed or a TOML file gives a plan, and the plan runs in one process with simulated time, network
+//! and disks. Real agents run on simulated machines, clients record their calls and responses, and the checks judge
+//! them.
 //!
 //! ```text
 //! seed -> plan/ -> run.rs -> supervisor/ (faults, restarts) -> machine.rs (one agent)

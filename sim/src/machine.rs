@@ -18,6 +18,7 @@ use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::{sim, watch};
 use seedlog_trace::{Ratio, Sampling, Tracer};
+use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -29,7 +30,7 @@ const GOSSIP_PORT: u16 = 8401;
 /// The partitions of a topic that a Kafka client creates without a number.
 pub const DEFAULT_PARTITIONS: u32 = 2;
 /// How often a node says whether it is ready.
-const SAY_EVERY: Duration = Duration::from_millis(20);
+const REPORT_EVERY: Duration = Duration::from_millis(20);
 /// How often a node of the next version uses the command that only this version has.
 const USE_NEXT_EVERY: Duration = Duration::from_millis(300);
 
@@ -55,7 +56,7 @@ pub enum Signal {
     Ready,
     /// The planned crash at a disk operation has happened.
     DiskDown,
-    /// The planned crash at an answer has happened.
+    /// The planned crash at a response has happened.
     AnswerDown,
     /// The agent stopped by itself.
     Stopped(StopReason),
@@ -65,8 +66,13 @@ pub enum Signal {
     },
 }
 
-/// The machine's number, the number of its process (`life`), and the signal.
-pub type Said = (u32, u64, Signal);
+/// A signal, and the process that sent it.
+pub struct Notification {
+    pub number: u32,
+    /// The value of [`Machine::life`] when the process ran.
+    pub life: u64,
+    pub signal: Signal,
+}
 
 pub struct Machine {
     site: u32,
@@ -84,12 +90,12 @@ pub struct Machine {
     pub policy: Option<PolicyDisk>,
     /// The machine's key file.
     pub gossip_keys: watch::Sender<GossipKeys>,
-    signals: mpsc::UnboundedSender<Said>,
+    signals: mpsc::UnboundedSender<Notification>,
 }
 
 impl Machine {
     /// Creates the machine and starts it.
-    pub fn build(number: u32, plan: &Plan, world: &World, signals: mpsc::UnboundedSender<Said>) -> Machine {
+    pub fn build(number: u32, plan: &Plan, world: &World, signals: mpsc::UnboundedSender<Notification>) -> Machine {
         let disk = SimDisk::new(disk_seed(plan.seed, number));
         let life = Arc::new(AtomicU64::new(0));
         let moves = Arc::new(AtomicU32::new(0));
@@ -98,7 +104,8 @@ impl Machine {
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));
         observe(&disk, number, plan, world);
         let policy = plan.config.access_control.then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
-        let here = Here {
+
+        let host = Host {
             number,
             plan: plan.clone(),
             disk: disk.clone(),
@@ -110,13 +117,17 @@ impl Machine {
             key_file,
             policy: policy.clone(),
         };
-        let here = Arc::new(here);
+        let host = Arc::new(host);
         let node = Handle::current()
             .create_node()
             .name(name(plan.site, number))
             .ip(ip(plan.site, number, 0))
-            .init(move || here.clone().live(here.life.fetch_add(1, Ordering::Relaxed) + 1))
+            .init(move || {
+                let life = host.life.fetch_add(1, Ordering::Relaxed) + 1;
+                host.clone().run_process(life)
+            })
             .build();
+
         let id = node.id();
         probes::observe(world, number, id);
         let down = signal(number, life.clone(), signals.clone());
@@ -125,6 +136,7 @@ impl Machine {
             down(Signal::DiskDown);
         }));
         NetSim::current().add_dns_record(&name(plan.site, number), ip(plan.site, number, 0));
+
         let site = plan.site;
         Machine { site, number, id, disk, up: true, life, moves, config, policy, gossip_keys, signals }
     }
@@ -181,7 +193,8 @@ impl Machine {
     /// The machine has another IP address from its next start on. It must be down.
     pub fn change_address(&mut self) {
         assert!(!self.up, "its sockets would stay where they were");
-        let to = ip(self.site, self.number, self.moves.fetch_add(1, Ordering::Relaxed) + 1);
+        let moves = self.moves.fetch_add(1, Ordering::Relaxed) + 1;
+        let to = ip(self.site, self.number, moves);
         NetSim::current().set_ip(self.id, to);
         NetSim::current().add_dns_record(&name(self.site, self.number), to);
     }
@@ -197,10 +210,13 @@ impl Machine {
 fn signal(
     number: u32,
     life: Arc<AtomicU64>,
-    signals: mpsc::UnboundedSender<Said>,
+    signals: mpsc::UnboundedSender<Notification>,
 ) -> impl Fn(Signal) + Send + Sync + 'static {
-    // The supervisor lives as long as the run.
-    move |signal| drop(signals.send((number, life.load(Ordering::Relaxed), signal)))
+    move |signal| {
+        let life = life.load(Ordering::Relaxed);
+        // The supervisor lives as long as the run.
+        drop(signals.send(Notification { number, life, signal }));
+    }
 }
 
 /// The first node uses the run's own seed.
@@ -215,6 +231,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     let has_topics = plan.topics().len() > 1;
     let cuts = Mutex::new(Cuts::default());
     let segments = Mutex::new(Segments::default());
+
     disk.observe(Box::new(move |event| {
         let is_small = !event.path.extension().is_some_and(|extension| extension == "store" || extension == "index");
         match event.operation {
@@ -223,6 +240,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
             "write_error" | "sync_error" if is_small => observer.fired("small_file_unwritable"),
             _ => {}
         }
+
         observer.event(format!(
             "{who}disk {} {} at {} length {} content {:x}: {:?}",
             event.operation,
@@ -256,6 +274,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     let ip = ip(site, number, moves);
     let mut config = seedlog_agent::Config::new("/data".into(), SocketAddr::new(ip, RPC_PORT));
     config.node_name = name(site, number);
+
     // Both ways to begin a cluster must be safe when the first node has lost its disk.
     let expects = plan.nodes > 1 && plan.seed % 2 == 1;
     config.bootstrap = number == 1 && !expects;
@@ -270,6 +289,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
         config.join = others.map(|other| format!("{}:{GOSSIP_PORT}", name(site, other))).collect();
         config.founders_listen = false;
     }
+
     config.in_flight_bytes_max = plan.config.in_flight_bytes_max;
     config.reserve_bytes = plan.config.reserve_bytes;
     config.scrub_bytes_per_s = plan.config.scrub_bytes_per_s;
@@ -283,6 +303,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     // The check `steps` reads the journal, which a node keeps only for traces. Nobody takes the spans.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;
     config.heartbeat = Duration::from_millis(plan.config.heartbeat_ms);
+
     config.log = seedlog_log::Config {
         segment_bytes_max: own.segment_bytes_max,
         index_rows_max: own.index_rows_max,
@@ -317,13 +338,13 @@ fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
 }
 
 /// The state of the machine that survives a crash of the process.
-struct Here {
+struct Host {
     number: u32,
     plan: Plan,
     disk: SimDisk,
     world: World,
     /// The lock is only there because madsim requires the value to be `Sync`.
-    signals: Mutex<mpsc::UnboundedSender<Said>>,
+    signals: Mutex<mpsc::UnboundedSender<Notification>>,
     life: Arc<AtomicU64>,
     moves: Arc<AtomicU32>,
     config: Arc<Mutex<Config>>,
@@ -331,59 +352,27 @@ struct Here {
     policy: Option<PolicyDisk>,
 }
 
-impl Here {
+impl Host {
     /// Runs the agent from its start to its stop, as an orchestrator would.
-    async fn live(self: Arc<Here>, life: u64) {
-        let Here { number, world, .. } = &*self;
+    async fn run_process(self: Arc<Host>, life: u64) {
+        let Host { number, world, .. } = &*self;
         let signals = self.signals.lock().expect("no holder panics").clone();
         // The supervisor lives as long as the run.
-        let say = |signal| drop(signals.send((*number, life, signal)));
-        let own = self.config.lock().expect("no holder panics").clone();
+        let notify = |signal| drop(signals.send(Notification { number: *number, life, signal }));
+
         let level = world.lock().level_of(*number);
-        let mut config = agent_config(*number, &self.plan, &own, level, self.moves.load(Ordering::Relaxed));
-        config.gossip_keys = self.key_file.clone();
-        if let Some(policy) = &self.policy {
-            config.acl = Some(policy.acl().await);
-        }
+        let config = self.agent_config(level).await;
         let signal = match Agent::start(config, Arc::new(self.disk.clone())).await {
             Ok(agent) => {
                 let agent = Arc::new(agent);
                 world.event(format!("node {number} started"));
                 world.started(*number, agent.clone());
-                let ready = async {
-                    if agent.node().monitor().ready().await.is_ok() {
-                        let records = agent.node().monitor().status().kept_records;
-                        world.event(format!("node {number} is ready, with {records} records"));
-                        world.restarted(*number, &agent);
-                        world.observe();
-                        world.says(*number, None, self.plan.config.heartbeat_ms);
-                        say(Signal::Ready);
-                    }
-                    std::future::pending::<StopReason>().await
-                };
-                // The supervisor cannot ask this itself, because the node's own clock applies only here.
-                let asked = async {
-                    loop {
-                        world.says(*number, agent.node().monitor().why_not_ready(), self.plan.config.heartbeat_ms);
-                        madsim::time::sleep(SAY_EVERY).await;
-                    }
-                };
-                let uses_next = async {
-                    while level == FeatureLevel::SUPPORTED && !world.stopping() {
-                        madsim::time::sleep(USE_NEXT_EVERY).await;
-                        match agent.node().submit_command(Command::Next).await {
-                            Ok(_) => world.fired("next_committed"),
-                            Err(ProduceError::Unreadable { .. }) => world.fired("next_refused"),
-                            Err(_) => {}
-                        }
-                    }
-                    std::future::pending::<StopReason>().await
-                };
+
                 let stopped = seedlog_runtime::select! {
                     reason = agent.stopped() => reason,
-                    reason = ready => reason,
-                    reason = asked => reason,
-                    reason = uses_next => reason,
+                    never = self.announce_when_ready(&agent, notify) => match never {},
+                    never = self.report_readiness(&agent) => match never {},
+                    never = self.submit_next_commands(&agent, level) => match never {},
                 };
                 world.event(format!("node {number} stopped: {stopped:?}"));
                 Signal::Stopped(stopped)
@@ -393,9 +382,56 @@ impl Here {
                 Signal::StartFailed { damage: is_damage(&error), error: error.to_string() }
             }
         };
-        say(signal);
-        // Waits until the supervisor kills the process: madsim does not expect a process that ends by itself.
+        notify(signal);
+
+        // Waits until the supervisor kills the process: madsim does not expect a process that exits by itself.
         std::future::pending::<()>().await;
+    }
+
+    async fn agent_config(&self, level: FeatureLevel) -> seedlog_agent::Config {
+        let own = self.config.lock().expect("no holder panics").clone();
+        let moves = self.moves.load(Ordering::Relaxed);
+        let mut config = agent_config(self.number, &self.plan, &own, level, moves);
+        config.gossip_keys = self.key_file.clone();
+        if let Some(policy) = &self.policy {
+            config.acl = Some(policy.acl().await);
+        }
+        config
+    }
+
+    async fn announce_when_ready(&self, agent: &Agent, notify: impl Fn(Signal)) -> Infallible {
+        let Host { number, world, .. } = self;
+        if agent.node().monitor().ready().await.is_ok() {
+            let records = agent.node().monitor().status().kept_records;
+            world.event(format!("node {number} is ready, with {records} records"));
+            world.restarted(*number, agent);
+            world.observe();
+            world.says(*number, None, self.plan.config.heartbeat_ms);
+            notify(Signal::Ready);
+        }
+        std::future::pending().await
+    }
+
+    /// The supervisor cannot poll the readiness itself, because the node's own clock applies only on this machine.
+    async fn report_readiness(&self, agent: &Agent) -> Infallible {
+        loop {
+            let why_not = agent.node().monitor().why_not_ready();
+            self.world.says(self.number, why_not, self.plan.config.heartbeat_ms);
+            madsim::time::sleep(REPORT_EVERY).await;
+        }
+    }
+
+    /// On a node of the next version, keeps submitting the command that only this version has.
+    async fn submit_next_commands(&self, agent: &Agent, level: FeatureLevel) -> Infallible {
+        while level == FeatureLevel::SUPPORTED && !self.world.stopping() {
+            madsim::time::sleep(USE_NEXT_EVERY).await;
+            match agent.node().submit_command(Command::Next).await {
+                Ok(_) => self.world.fired("next_committed"),
+                Err(ProduceError::Unreadable { .. }) => self.world.fired("next_refused"),
+                Err(_) => {}
+            }
+        }
+        std::future::pending().await
     }
 }
 

@@ -14,7 +14,8 @@ use std::net::{IpAddr, SocketAddr};
 pub fn observe(world: &World) {
     let world = world.clone();
     sim::observe_messages(move |message| {
-        let (Some(from), Some(to)) = (subject(message.from), subject(message.to)) else { return };
+        let Some(from) = subject(message.from) else { return };
+        let Some(to) = subject(message.to) else { return };
         let method = message.path.rsplit('/').next().unwrap_or_default();
         let said = match message.body {
             Ok(body) => words(body),
@@ -64,6 +65,7 @@ fn words(body: &dyn Any) -> String {
             $(if let Some($name) = body.downcast_ref::<$message>() { return $words; })*
         };
     }
+
     let id = |id: &Option<raft::LogId>| id.as_ref().map_or("none".to_owned(), |id| format!("{}-{}", id.term, id.index));
     let ballot = |ballot: &Option<raft::Ballot>| {
         let words = |ballot: &raft::Ballot| {
@@ -144,6 +146,7 @@ pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
     } else if let Some(forward) = message.downcast_mut::<raft::ForwardRequest>() {
         bytes.extend(forward.payload_crc.map(|_| &mut forward.payload));
     }
+
     let mut numbers: Vec<&mut u64> = Vec::new();
     for entry in entries {
         if entry.head_crc.is_some() {
@@ -162,11 +165,13 @@ pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
         *numbers[(selected % count) as usize] ^= 1 << (selected / count % 64);
         return true;
     }
+
     let selected = selected as usize;
     let count = bytes.len();
     if count == 0 {
         return false;
     }
+
     let chosen = &mut bytes[selected % count];
     let mut damaged = chosen.to_vec();
     let bit = selected / count % (8 * damaged.len());

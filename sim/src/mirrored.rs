@@ -14,7 +14,8 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     let mut source = Site::start(plan, &world, &[machine.id()]);
     let mut destination = Site::start(&mirroring.destination, &there, &[machine.id()]);
     let killing = machine.trouble(&mirroring.crashes);
-    let (whole, whole_there, ()) = join3(source.come_through(), destination.come_through(), killing).await;
+    let (whole, whole_there, ()) =
+        join3(source.run_faults_and_heal(), destination.run_faults_and_heal(), killing).await;
     if whole && whole_there {
         source.finish().await;
         if !world.complained() && machine.catches_up(CONVERGE).await {

@@ -4,7 +4,7 @@ use crate::checks::log_time;
 use crate::model::{Mismatch, Proposed};
 use crate::world::{Inner, World, now_ns};
 use madsim::task::NodeId;
-use seedlog_log::{AppliedUpTo, Command, Kind, WrittenEntry};
+use seedlog_log::{AppliedUpTo, Command, EntryId, Kind, WrittenEntry};
 use std::fmt::{Debug, Write as _};
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
@@ -23,10 +23,19 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
         } else if let Some(LogLine(line)) = value.downcast_ref() {
             world.lock().trace.event(now_ns(), format!("node {number} logs: {line}"));
         } else if let Some(AppliedUpTo(last)) = value.downcast_ref() {
-            let committed = world.lock().model.applied(number, *last, now_ns());
-            world.check(committed.and_then(|entries| entries.iter().try_for_each(|it| commit(&mut world.lock(), it))));
+            world.check(apply(&world, number, *last));
         }
     });
+}
+
+/// A node has applied the entries up to `last`. Gives the newly committed ones to the model.
+fn apply(world: &World, number: u32, last: Option<EntryId>) -> Result<(), Mismatch> {
+    let mut inner = world.lock();
+    let committed = inner.model.applied(number, last, now_ns())?;
+    for proposed in &committed {
+        commit(&mut inner, proposed)?;
+    }
+    Ok(())
 }
 
 fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {

@@ -74,7 +74,9 @@ mod tests {
                 message.field.retain(|field| !is_gone(field.name()));
             }
         };
-        files.file.iter_mut().for_each(forget);
+        for file in &mut files.file {
+            forget(file);
+        }
         DescriptorPool::from_file_descriptor_set(files).unwrap()
     }
 

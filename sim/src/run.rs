@@ -1,5 +1,5 @@
-//! Runs one plan: trouble (clients work while faults happen), heal (all faults end), a time to settle, perhaps one more power
-//! loss; then the whole log is read and checked.
+//! Runs one plan: trouble (clients work while faults happen), heal (all faults end), a time to settle, perhaps one more
+//! power loss; then the whole log is read and checked.
 
 use crate::access;
 use crate::checks::gossip::{self, Nonces, Views};
@@ -7,6 +7,7 @@ use crate::checks::{self, space};
 use crate::histories::Place;
 use crate::history::{Copied, Outcome, Produce, Replica, Violation};
 use crate::links::configure;
+use crate::machine::Machine;
 use crate::mirrored;
 use crate::plan::{Buggified, Fault, Plan};
 use crate::story::{self, Section};
@@ -22,7 +23,7 @@ use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 use seedlog_agent::Agent;
-use seedlog_runtime::clock;
+use seedlog_runtime::{clock, sim};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -34,6 +35,9 @@ pub const CONVERGE: Duration = Duration::from_secs(20);
 
 /// How often the nodes are observed. They are also observed before each crash.
 const POLL_EVERY: Duration = Duration::from_millis(10);
+
+/// In an idle and healthy cluster, a record must be acknowledged and delivered within this time.
+const SILENCE: Duration = Duration::from_secs(1);
 
 /// The result of a run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -84,47 +88,25 @@ pub struct Options {
 
 /// Runs a plan on this thread. A process must run only one plan: counters in libraries survive a run.
 pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
-    seedlog_runtime::sim::set_seed(plan.seed);
-    seedlog_runtime::sim::set_udp_duplication(f64::from(plan.network.doubled_per_mille) / 1_000.0);
-    seedlog_runtime::sim::set_late_calls(f64::from(plan.network.calls_late_per_mille) / 1_000.0);
-    let flipped = f64::from(plan.network.bits_flipped_per_mille) / 1_000.0;
-    seedlog_runtime::sim::set_flipped_bits(flipped, messages::flip);
-    seedlog_runtime::sim::set_node_message_bytes_max(plan.network.message_bytes_max);
-    let doubled = f64::from(plan.network.calls_doubled_per_mille) / 1_000.0;
-    seedlog_runtime::sim::set_doubled_calls(doubled, messages::copy);
-    for Buggified { point, per_mille } in &plan.buggify {
-        seedlog_runtime::sim::set_buggify(point, f64::from(*per_mille) / 1_000.0);
-    }
+    configure_simulator(plan);
     let mut config = madsim::Config::default();
     configure(&plan.network, &mut config.net);
     let runtime = Runtime::with_seed_and_config(plan.seed, config);
-    let there = plan
-        .mirror
-        .as_ref()
-        .map(|mirroring| World::new(Trace::new(options.echo).named("destination: "), &mirroring.destination));
-    let world = World::new(Trace::new(options.echo), plan);
-    world.lock().expected = plan.expect.iter().cloned().collect();
-    see_nonces(&world);
-    seedlog_runtime::sim::set_identities(access::identity);
-    world.lock().to_next_version = plan.to_next_version;
-    if !plan.previous_version.is_empty() || plan.faults.iter().any(|it| matches!(it.fault, Fault::Upgrade { .. })) {
-        versions::distinguish(&world);
-    }
-    if options.record {
-        // Only for the first cluster.
-        world.lock().recording = Some(Recording::default());
-        messages::observe(&world);
-    }
-    if options.canary {
-        world.lock().trace.event(0, format!("process {}", std::process::id()));
-    }
+
+    let there = plan.mirror.as_ref().map(|mirroring| {
+        let trace = Trace::new(options.echo).named("destination: ");
+        World::new(trace, &mirroring.destination)
+    });
+    let world = create_world(plan, options);
+
     let simulated_ns = match (&plan.mirror, &there) {
         (Some(mirroring), Some(there)) => {
             runtime.block_on(mirrored::live(plan, mirroring, world.clone(), there.clone()))
         }
         _ => runtime.block_on(live(plan, world.clone())),
     };
-    let rare = seedlog_runtime::sim::calls_fired().into_iter().chain(seedlog_runtime::sim::buggify_fired());
+
+    let rare = sim::calls_fired().into_iter().chain(sim::buggify_fired());
     for (what, times) in rare {
         world.lock().count_in_the_end(what, times);
     }
@@ -135,11 +117,54 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     (report, timeline)
 }
 
-/// Checks the nonces of gossip, with a mirror those of both clusters.
-fn see_nonces(world: &World) {
+/// Sets the seed, and the faults that happen at random during the whole run.
+fn configure_simulator(plan: &Plan) {
+    let probability = |per_mille: u32| f64::from(per_mille) / 1_000.0;
+    let network = &plan.network;
+
+    sim::set_seed(plan.seed);
+    sim::set_udp_duplication(probability(network.doubled_per_mille));
+    sim::set_late_calls(probability(network.calls_late_per_mille));
+    sim::set_flipped_bits(probability(network.bits_flipped_per_mille), messages::flip);
+    sim::set_node_message_bytes_max(network.message_bytes_max);
+    sim::set_doubled_calls(probability(network.calls_doubled_per_mille), messages::copy);
+    for Buggified { point, per_mille } in &plan.buggify {
+        sim::set_buggify(point, probability(*per_mille));
+    }
+}
+
+/// Creates the world of the first cluster, and installs its observers.
+fn create_world(plan: &Plan, options: Options) -> World {
+    let world = World::new(Trace::new(options.echo), plan);
+    world.lock().expected = plan.expect.iter().cloned().collect();
+    check_nonces(&world);
+    sim::set_identities(access::identity);
+
+    world.lock().to_next_version = plan.to_next_version;
+    if has_two_versions(plan) {
+        versions::distinguish(&world);
+    }
+
+    if options.record {
+        world.lock().recording = Some(Recording::default());
+        messages::observe(&world);
+    }
+    if options.canary {
+        world.lock().trace.event(0, format!("process {}", std::process::id()));
+    }
+    world
+}
+
+fn has_two_versions(plan: &Plan) -> bool {
+    let has_upgrades = plan.faults.iter().any(|planned| matches!(planned.fault, Fault::Upgrade { .. }));
+    has_upgrades || !plan.previous_version.is_empty()
+}
+
+/// Checks the gossip nonces, with a mirror those of both clusters.
+fn check_nonces(world: &World) {
     let nonces = RefCell::new(Nonces::default());
     let world = world.clone();
-    seedlog_runtime::sim::observe_datagrams(move |datagram| {
+    sim::observe_datagrams(move |datagram| {
         if seedlog_agent::nonce_of(datagram.bytes).is_some_and(|nonce| nonces.borrow_mut().repeats(nonce)) {
             world.complain("gossip", format!("a datagram to {} has the nonce of an earlier one", datagram.to));
         }
@@ -150,13 +175,16 @@ fn see_nonces(world: &World) {
 pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option<Timeline>) {
     world.lock().add_trimmed_records();
     let mut violations = checks::check(&mut world.lock().history);
-    if let (Some(next), true) = (world.lock().expected.front(), violations.is_empty()) {
+    if violations.is_empty()
+        && let Some(next) = world.lock().expected.front()
+    {
         let what = format!(
             "{next:?} did not happen, which is the next of the {} events that the scenario expects",
             plan.expect.len()
         );
         violations.push(Violation { check: "situation", what, at_ns: None });
     }
+
     let mut inner = world.lock();
     let timeline = inner.recording.take().map(|recording| timeline(plan, &inner, &violations, simulated_ns, recording));
     (report(plan, &inner, violations, simulated_ns), timeline)
@@ -164,13 +192,14 @@ pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option
 
 fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: u64) -> Report {
     let acked_records = inner.history.acked_records();
-    let unknown = |produce: &&crate::history::Produce| produce.outcome == Outcome::Unknown;
+    let unknown = |produce: &&Produce| produce.outcome == Outcome::Unknown;
     let story = violations.first().map(|first| story::tell(&inner.trace, first, |node_id| inner.node_of(node_id)));
     let mut fired = inner.fired.clone();
     if let Some(line) = inner.trace.unknown() {
         // This state is not declared, so a sweep fails and names the line.
         fired.insert(format!("an event that event.rs cannot parse ({line})"), 1);
     }
+
     Report {
         seed: plan.seed,
         nodes: plan.nodes,
@@ -207,7 +236,7 @@ fn timeline(plan: &Plan, inner: &Inner, violations: &[Violation], end_ns: u64, r
 
 async fn live(plan: &Plan, world: World) -> u64 {
     let mut site = Site::start(plan, &world, &[]);
-    if site.come_through().await {
+    if site.run_faults_and_heal().await {
         site.finish().await;
     }
     site.end().await;
@@ -231,16 +260,14 @@ impl Site {
         let clients = workload::Clients::build(plan);
         let time = TimeHandle::current();
         let began = (time.now_time() - time.elapsed()).duration_since(UNIX_EPOCH).expect("a world after 1970");
-        {
-            let history = &mut world.lock().history;
-            history.began_ms = began.as_millis() as i64;
-            // Nodes of the last release do not tell the time of their clocks.
-            let has_upgrades = plan.faults.iter().any(|it| matches!(it.fault, Fault::Upgrade { .. }));
-            history.clocks_mislead = (!plan.previous_version.is_empty() || has_upgrades) && !plan.to_next_version;
-        }
+        world.lock().history.began_ms = began.as_millis() as i64;
+        // Nodes of the last release do not report the time of their clocks.
+        world.lock().history.clocks_mislead = has_two_versions(plan) && !plan.to_next_version;
+
         let supervisor = Supervisor::new(plan, world, [&clients.ids(), others].concat());
         let policies = supervisor.machines().filter_map(|machine| machine.policy.clone()).collect();
         let working = clients.start(plan, world, policies);
+
         if plan.nodes > 1 {
             drop(madsim::task::spawn(watch(world.clone())));
         } else {
@@ -249,15 +276,17 @@ impl Site {
         Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
     }
 
-    /// Runs the trouble, the heal, a time to settle and perhaps the last power loss. Returns whether every node serves at the
-    /// end.
-    pub async fn come_through(&mut self) -> bool {
+    /// Runs the trouble, the heal, a time to settle and perhaps the last power loss. Returns whether every node serves
+    /// at the end.
+    pub async fn run_faults_and_heal(&mut self) -> bool {
         let Site { plan, world, supervisor, .. } = self;
         supervisor.trouble().await;
 
         let mut serves = !world.complained() && supervisor.heal(CONVERGE).await;
         if serves {
-            supervisor.machines().for_each(|machine| workload::read_repaired(world, machine.number, machine.id));
+            for machine in supervisor.machines() {
+                workload::read_repaired(world, machine.number, machine.id);
+            }
             supervisor.settle(Duration::from_millis(1_500)).await;
             if let Some(power_seed) = plan.last_power_seed {
                 serves = supervisor.last_power_loss(power_seed, CONVERGE).await;
@@ -266,6 +295,7 @@ impl Site {
         if serves {
             supervisor.settle(Duration::from_millis(500)).await;
         }
+
         world.lock().stopping = true;
         if !serves && !world.complained() {
             let states = supervisor.states().join("; ");
@@ -275,11 +305,12 @@ impl Site {
         !world.complained()
     }
 
-    /// Waits for the clients' last answers, and then reads everything.
+    /// Waits for the clients' last responses, and then reads everything.
     pub async fn finish(&mut self) {
         let Site { plan, world, clients, supervisor, working, restored } = self;
         // From now on, no forgotten call changes the log.
-        seedlog_runtime::sim::set_late_calls(0.0);
+        sim::set_late_calls(0.0);
+
         let began = madsim::time::Instant::now();
         let stop = async {
             working.produced().await;
@@ -289,11 +320,13 @@ impl Site {
         if clock::timeout(CONVERGE, stop).await.is_err() {
             return world.complain("liveness", "after heal the clients did not get their last answers in time");
         }
+
         let left = CONVERGE.saturating_sub(began.elapsed());
         match clock::timeout(CONVERGE, clients.restore_cluster(plan, world)).await {
             Ok(cluster) => *restored = cluster,
             Err(_) => return world.complain("backup", "a cluster from the backup did not serve in time"),
         }
+
         let finish = async {
             // With lost messages, each step of `settle` could take long.
             NetSim::current().update_config(|net| net.packet_loss_rate = 0.0);
@@ -307,10 +340,11 @@ impl Site {
             let stuck = world.lock().failed_reads.pop_first().map(|(_, what)| format!(": {what}")).unwrap_or_default();
             world.complain("liveness", format!("after heal the log could not be read to its end in time{stuck}"));
         }
+
         clients.group_catches_up(plan, world, CONVERGE).await;
         // The history of a mirror's destination lacks the mirrored topics.
         if plan.site == 0 && !world.complained() {
-            free_the_space(plan, world, supervisor).await;
+            wait_for_free_space(plan, world, supervisor).await;
         }
     }
 
@@ -318,47 +352,66 @@ impl Site {
         let Site { plan, world, clients, mut supervisor, working, restored } = self;
         working.end();
         drop(restored);
+
         if plan.nodes > 1 && !world.complained() {
-            see_each_other(&world).await;
+            check_gossip(&world).await;
             NetSim::current().update_config(|net| configure(&plan.network, net));
         }
+
         // A mirror is killed with requests in flight, so its destination may not be idle yet.
         if plan.site == 0 && !world.complained() {
             inspect(&plan, &world, &clients, &supervisor).await;
         }
-        if let (false, Some(seed)) = (world.complained(), plan.last_rot_seed) {
-            match supervisor.rot(seed, CONVERGE).await {
-                (_, Rotten::Refuses) => {}
-                (rotten, Rotten::Serves) => {
-                    let reading = clock::timeout(CONVERGE, clients.read_damaged(&plan, &world, rotten)).await;
-                    if reading.is_err() && !supervisor.has_refused() {
-                        world.complain(
-                            "liveness",
-                            "after a bit flipped, the log could neither be read nor was refused in time",
-                        );
-                    }
-                }
-                (_, Rotten::Neither) => {
-                    world.complain("liveness", "after a bit flipped, the node neither serves nor refuses to start");
-                }
+        if !world.complained()
+            && let Some(seed) = plan.last_rot_seed
+        {
+            check_bit_rot(&plan, &world, &clients, &mut supervisor, seed).await;
+        }
+
+        for machine in supervisor.machines() {
+            count_disk_faults(&world, machine);
+            Handle::current().kill(machine.id);
+        }
+    }
+}
+
+/// Flips a bit on a node's disk. The node must then serve the right records, or refuse to serve.
+async fn check_bit_rot(
+    plan: &Plan,
+    world: &World,
+    clients: &workload::Clients,
+    supervisor: &mut Supervisor,
+    seed: u64,
+) {
+    let (number, reaction) = supervisor.rot(seed, CONVERGE).await;
+    match reaction {
+        Rotten::Refuses => {}
+        Rotten::Serves => {
+            let reading = clock::timeout(CONVERGE, clients.read_damaged(plan, world, number)).await;
+            if reading.is_err() && !supervisor.has_refused() {
+                let what = "after a bit flipped, the log could neither be read nor was refused in time";
+                world.complain("liveness", what);
             }
         }
-        for machine in supervisor.machines() {
-            for (name, times) in machine.disk.fired() {
-                // The supervisor counts these two itself.
-                if !matches!(name, "process_crash" | "power_loss") {
-                    *world.lock().fired.entry(disk_fault(name).to_owned()).or_default() += times;
-                }
-            }
-            Handle::current().kill(machine.id);
+        Rotten::Neither => {
+            world.complain("liveness", "after a bit flipped, the node neither serves nor refuses to start");
+        }
+    }
+}
+
+fn count_disk_faults(world: &World, machine: &Machine) {
+    for (name, times) in machine.disk.fired() {
+        // The supervisor counts these two itself.
+        if !matches!(name, "process_crash" | "power_loss") {
+            *world.lock().fired.entry(disk_fault(name).to_owned()).or_default() += times;
         }
     }
 }
 
 /// Checks what one of the nodes reports about itself, and its files.
 async fn inspect(plan: &Plan, world: &World, clients: &workload::Clients, supervisor: &Supervisor) {
-    let machine =
-        supervisor.machines().nth((plan.seed / 7 % u64::from(plan.nodes)) as usize).expect("it is one of them");
+    let chosen = plan.seed / 7 % u64::from(plan.nodes);
+    let machine = supervisor.machines().nth(chosen as usize).expect("it is one of them");
     let number = machine.number;
     if clock::timeout(CONVERGE, clients.inspect(plan, world, number)).await.is_err() {
         return world.complain("liveness", format!("node {number} did not report its status in time"));
@@ -372,37 +425,31 @@ async fn inspect(plan: &Plan, world: &World, clients: &workload::Clients, superv
 }
 
 /// Checks gossip while no fault is left and single messages are lost.
-async fn see_each_other(world: &World) {
+async fn check_gossip(world: &World) {
     const POLL_EVERY: Duration = Duration::from_millis(50);
-    let views = || -> Views {
-        let agents = world.agents();
-        let seen = agents.iter().filter_map(|(_, agent)| {
-            let members = agent.gossip()?.members().borrow().clone();
-            Some((agent.identity().node_id, members.alive().iter().map(|member| member.node_id).collect()))
-        });
-        seen.collect()
-    };
     let number = |node_id: u64| {
         let agents = world.agents();
         let found = agents.iter().find(|(_, agent)| agent.identity().node_id == node_id).map(|(number, _)| *number);
         found.unwrap_or_default()
     };
+
     let all_seen = async {
-        while gossip::blind(&views()).is_some() {
+        while gossip::blind(&gossip_views(world)).is_some() {
             madsim::time::sleep(POLL_EVERY).await;
         }
     };
     if clock::timeout(Duration::from_millis(gossip::SEEN_MAX_MS), all_seen).await.is_err()
-        && let Some((observer, missing)) = gossip::blind(&views())
+        && let Some((observer, missing)) = gossip::blind(&gossip_views(world))
     {
         let observer = number(observer);
         let missing = number(missing);
         return world.complain("gossip", format!("long after heal, node {observer} does not see node {missing}"));
     }
+
     NetSim::current().update_config(|net| net.packet_loss_rate = gossip::STEADY_LOSS);
     let until = now_ns() + gossip::STEADY_MS * 1_000_000;
     while now_ns() < until {
-        if let Some((observer, missing)) = gossip::blind(&views()) {
+        if let Some((observer, missing)) = gossip::blind(&gossip_views(world)) {
             let observer = number(observer);
             let missing = number(missing);
             return world.complain("gossip", format!("node {observer} declares node {missing} dead, although it runs"));
@@ -411,22 +458,30 @@ async fn see_each_other(world: &World) {
     }
 }
 
+/// The members that each running node considers alive.
+fn gossip_views(world: &World) -> Views {
+    let mut views = Views::new();
+    for (_, agent) in world.agents() {
+        let Some(gossip) = agent.gossip() else { continue };
+        let members = gossip.members().borrow().clone();
+        let alive = members.alive().iter().map(|member| member.node_id).collect();
+        views.insert(agent.identity().node_id, alive);
+    }
+    views
+}
+
 /// Waits until no disk has more segments than the check `space` allows.
-async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
+async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
     let live_bytes = world.living().iter().map(|place| space::live_bytes(&world.lock().history[*place])).sum();
     let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
         Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
         _ => None,
     });
     let segment_bytes_max = reconfigured.fold(plan.config.segment_bytes_max, u64::max);
+
     let began = now_ns();
     for machine in supervisor.machines() {
-        let lengths = || {
-            let stores =
-                machine.disk.paths().into_iter().filter(|path| path.extension().is_some_and(|it| it == "store"));
-            stores.filter_map(|path| Some(machine.disk.cached_bytes(&path)?.len() as u64)).collect::<Vec<_>>()
-        };
-        while let Err(what) = space::check(&lengths(), live_bytes, segment_bytes_max) {
+        while let Err(what) = space::check(&store_lengths(machine), live_bytes, segment_bytes_max) {
             // The leader may relocate nothing more, and reports this to the operator.
             let held_back = world.leader().and_then(|(_, leader)| leader.node().monitor().held_back());
             if plan.limits.extents > 0 && held_back.is_some_and(|it| it.obstacle == seedlog_raft::Obstacle::Extents) {
@@ -440,6 +495,13 @@ async fn free_the_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
     }
 }
 
+fn store_lengths(machine: &Machine) -> Vec<u64> {
+    let paths = machine.disk.paths();
+    let stores = paths.iter().filter(|path| path.extension().is_some_and(|extension| extension == "store"));
+    let contents = stores.filter_map(|path| machine.disk.cached_bytes(path));
+    contents.map(|bytes| bytes.len() as u64).collect()
+}
+
 /// Reads each node's log from its own disk, once the node has caught up.
 async fn copy_replicas(world: &World, supervisor: &Supervisor) {
     for machine in supervisor.machines() {
@@ -448,10 +510,13 @@ async fn copy_replicas(world: &World, supervisor: &Supervisor) {
         let (Some(node), Some(agent)) = (node, world.agent(number)) else {
             return world.complain("liveness", format!("node {number} is down although no fault is left"));
         };
+
         // Runs on the node's machine, whose disk takes the time.
         let there = world.clone();
         let copied = node.spawn(async move {
-            try_join_all(there.living().into_iter().map(|place| copy_replica(&there, number, &agent, place))).await?;
+            let copies = there.living().into_iter().map(|place| copy_replica(&there, number, &agent, place));
+            try_join_all(copies).await?;
+
             let topics = agent.node().monitor().topics();
             let list = topics.iter().map(|topic| (topic.name.to_string(), topic.id, topic.partitions.len()));
             there.lock().history.lists.push((format!("node {number}"), list.collect()));
@@ -474,6 +539,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
     if let Some(last) = end.checked_sub(1) {
         partition.wait_for(last).await;
     }
+
     let (first_offset, next_offset) = partition.range();
     let mut records: Vec<Copied> = Vec::new();
     while first_offset + (records.len() as u64) < next_offset {
@@ -484,6 +550,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
             records.push(Copied::new(record));
         }
     }
+
     world.lock().history[place].replicas.push(Replica { owner: format!("node {number}"), first_offset, records });
     Ok(())
 }
@@ -506,36 +573,39 @@ async fn watch_the_log(world: World) {
 
 /// While no other client produces, a single record must be acknowledged, and it must wake every tail.
 async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
-    const SILENCE: Duration = Duration::from_secs(1);
     clients.produce_elsewhere(plan, world).await;
     madsim::time::sleep(SILENCE).await;
+
     let (alone, woken) = clients.produce_alone(plan, world).await;
     let Produce { called_ns, outcome, .. } = alone;
     let Outcome::Acked { at_ns, .. } = outcome else {
         return world.complain("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}"));
     };
-    if at_ns - called_ns > SILENCE.as_nanos() as u64 {
-        world.complain(
-            "liveness",
-            format!("after heal, a single record was acknowledged only after {} ns", at_ns - called_ns),
-        );
+    let latency_ns = at_ns - called_ns;
+    if latency_ns > SILENCE.as_nanos() as u64 {
+        world.complain("liveness", format!("after heal, a single record was acknowledged only after {latency_ns} ns"));
     }
     if !woken {
         world.complain("liveness", "the next record did not end a wait at the end of the log");
     }
+
     madsim::time::sleep(2 * SILENCE).await;
-    let asleep = {
-        let Inner { tails, history, .. } = &*world.lock();
-        tails.iter().find_map(|((consumer, place), (next, last_ns))| {
-            let idle = now_ns() - last_ns > SILENCE.as_nanos() as u64;
-            let end = history[*place].acked_next_offset();
-            (idle && *next < end && history.is_living(*place))
-                .then(|| format!("consumer {consumer} waits for offset {next}, although {place} ends at {end}"))
-        })
-    };
-    if let Some(what) = asleep {
+    if let Some(what) = find_stuck_tail(world) {
         world.complain("liveness", format!("a tail was not woken: {what}"));
     }
+}
+
+/// Describes a tail that is idle although its partition has more records.
+fn find_stuck_tail(world: &World) -> Option<String> {
+    let Inner { tails, history, .. } = &*world.lock();
+    for (&(consumer, place), &(next, last_record_ns)) in tails {
+        let is_idle = now_ns() - last_record_ns > SILENCE.as_nanos() as u64;
+        let end = history[place].acked_next_offset();
+        if is_idle && next < end && history.is_living(place) {
+            return Some(format!("consumer {consumer} waits for offset {next}, although {place} ends at {end}"));
+        }
+    }
+    None
 }
 
 /// Translates a name that the disk counts into the name in the plan.

@@ -14,6 +14,7 @@ impl Segments {
         if !matches!(operation, "rename" | "remove") {
             return None;
         }
+
         let (index, suffix) = path.file_name()?.to_str()?.split_once(".store")?;
         let first: u64 = index.parse().ok()?;
         let verb = match operation {

@@ -1,6 +1,7 @@
 //! Nodes of two versions in one cluster.
 //!
-//! - The last release and the current version: fields and methods that the last release does not have never reach such a
+//! - The last release and the current version: fields and methods that the last release does not have never reach such
+//! a
 //!   node and never come from it.
 //! - The current version and the next one: see `levels.rs`.
 
@@ -83,6 +84,7 @@ impl Versions for Mixed {
             self.check_level(if is_answer { call.client } else { call.server }, &*message);
             return Ok(message);
         }
+
         let ends = self.ends(call);
         let method = if ends == Ends::None { None } else { self.last.method(call.path) };
         let Some(method) = method else { return Ok(message) };

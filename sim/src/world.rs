@@ -98,7 +98,7 @@ struct Floor {
     is_deleted: bool,
 }
 
-/// What the answers so far have confirmed.
+/// What the responses so far have confirmed.
 fn floors_of(histories: &Histories) -> Floors {
     let floors = histories.partitions.iter().map(|(place, history)| {
         let is_deleted = histories.deleted_ns(place.topic_id).is_some();
@@ -109,7 +109,11 @@ fn floors_of(histories: &Histories) -> Floors {
 
 /// The partition, if the node has it now.
 pub fn partition(agent: &Agent, place: Place) -> Option<Partition> {
-    agent.node().topics().local(place.topic).filter(|topic| topic.id() == place.topic_id)?.partition(place.partition)
+    let topic = agent.node().topics().local(place.topic)?;
+    if topic.id() != place.topic_id {
+        return None;
+    }
+    topic.partition(place.partition)
 }
 
 /// The first and the next offset of the partition on the node. Both are 0 if the node does not have it.
@@ -133,23 +137,23 @@ pub fn now_ns() -> u64 {
 impl Inner {
     pub fn count(&mut self, what: &str) {
         *self.fired.entry(what.to_owned()).or_default() += 1;
-        self.came_to(|expected| expected == what);
+        self.advance_scenario(|expected| expected == what);
     }
 
     /// Adds counts that another part of the simulation kept during the run.
     pub fn count_in_the_end(&mut self, what: &str, times: u64) {
         *self.fired.entry(what.to_owned()).or_default() += times;
-        self.came_to(|expected| expected == what);
+        self.advance_scenario(|expected| expected == what);
     }
 
     /// As [`Inner::count`], for an event on this node.
     pub fn count_on(&mut self, what: &str, number: Option<u32>) {
-        self.came_to(|expected| number.is_some_and(|number| expected == format!("{what} on node {number}")));
+        self.advance_scenario(|expected| number.is_some_and(|number| expected == format!("{what} on node {number}")));
         self.count(what);
     }
 
-    fn came_to(&mut self, is_it: impl Fn(&str) -> bool) {
-        if self.expected.front().is_some_and(|expected| is_it(expected)) {
+    fn advance_scenario(&mut self, has_happened: impl Fn(&str) -> bool) {
+        if self.expected.front().is_some_and(|expected| has_happened(expected)) {
             self.expected.pop_front();
         }
     }
@@ -166,7 +170,11 @@ impl Inner {
     /// Tells each history the records that the final read cannot see, so that the checks need no exception for them.
     pub fn add_trimmed_records(&mut self) {
         // The history of a mirror's destination lacks the calls of the mirror.
-        for (place, history) in self.history.partitions.iter_mut().filter(|_| self.site == 0) {
+        if self.site != 0 {
+            return;
+        }
+
+        for (place, history) in &mut self.history.partitions {
             let Ok(partition) = self.model.partition(*place) else { continue };
             let end = if partition.is_deleted {
                 *history.deleted_at.get_or_insert(partition.end())
@@ -199,6 +207,44 @@ impl Inner {
     pub fn node_of(&self, node_id: u64) -> Option<u32> {
         self.ids.iter().find(|(_, id)| **id == node_id).map(|(number, _)| *number)
     }
+
+    fn observe_readiness(&mut self, nodes: &BTreeMap<u32, Observation>) {
+        let size = self.nodes as usize;
+        let knows_all_voters = |node: &Observation| node.voters.len() == 1 && node.voters[0].len() == size;
+        let informed = nodes.iter().filter(|(_, node)| knows_all_voters(node)).map(|(number, _)| *number).collect();
+        let running = nodes.keys().copied().collect();
+        self.readiness.see(now_ns(), &self.health, &informed, &running, size);
+    }
+
+    /// Returns a message for each liveness check that fails.
+    fn check_liveness(&mut self, nodes: &BTreeMap<u32, Observation>, refuses_producers: bool) -> Vec<String> {
+        let size = self.nodes as usize;
+        let available = if size > 1 { self.availability.see(now_ns(), &self.health, nodes, size) } else { Ok(()) };
+        let settled = if refuses_producers { None } else { self.availability.settled() };
+        let all_served = self.served.see(now_ns(), &self.health, settled);
+        let bounded = self.stalled_disk.see(now_ns(), &self.health, nodes, size, self.in_flight_bytes_max);
+
+        [available, all_served, bounded].into_iter().filter_map(Result::err).collect()
+    }
+
+    /// Checks Raft's invariants, and records what was acknowledged before each term.
+    fn check_raft(&mut self, nodes: BTreeMap<u32, Observation>) -> Result<(), String> {
+        let previous_term = self.raft.term();
+        let observations: Vec<Observation> = nodes.into_values().collect();
+        let result = self.raft.see(&observations);
+
+        if self.raft.term() > previous_term {
+            // The leader was elected since the last observation.
+            self.floors.insert(self.raft.term(), self.last_floors.clone());
+        }
+        self.last_floors = floors_of(&self.history);
+
+        for (rare, node_id) in self.raft.take_rare() {
+            let number = self.node_of(node_id);
+            self.count_on(rare, number);
+        }
+        result
+    }
 }
 
 impl World {
@@ -210,6 +256,7 @@ impl World {
         if site == 0 {
             history.created(Place::DEFAULT.topic, Place::DEFAULT.topic_id, 1);
         }
+
         let inner = Inner {
             history,
             model: Model::new(plan.config.group_retention_ms),
@@ -266,7 +313,7 @@ impl World {
     pub fn event(&self, line: impl Into<String>) {
         let line = line.into();
         let mut inner = self.lock();
-        inner.came_to(|expected| line.contains(expected));
+        inner.advance_scenario(|expected| line.contains(expected));
         inner.trace.event(now_ns(), line);
     }
 
@@ -283,7 +330,9 @@ impl World {
 
     /// Complains about a mismatch, unless it may only follow from an earlier one.
     pub fn check(&self, result: Result<(), Mismatch>) {
-        if let (Err(Mismatch { check, what }), false) = (result, self.complained()) {
+        if let Err(Mismatch { check, what }) = result
+            && !self.complained()
+        {
             self.complain(check, what);
         }
     }
@@ -303,7 +352,8 @@ impl World {
 
     /// Since when no fault can have delayed or failed a request.
     pub fn healthy_ns(&self) -> Option<u64> {
-        Some(self.lock().health.healthy()? + RECOVERY_NS).filter(|since_ns| *since_ns <= now_ns())
+        let since_ns = self.lock().health.healthy()? + RECOVERY_NS;
+        (since_ns <= now_ns()).then_some(since_ns)
     }
 
     pub fn is_healthy_since(&self, at_ns: u64) -> bool {
@@ -319,7 +369,7 @@ impl World {
         self.lock().site
     }
 
-    /// Notes a produce call that is about to be sent.
+    /// Records a produce call that is about to be sent.
     pub fn calls(&self, place: Place, produce: Produce) -> CallId {
         let produces = &mut self.lock().history[place].produces;
         produces.push(produce);
@@ -353,8 +403,12 @@ impl World {
     /// The leader with the newest term, according to the nodes themselves.
     pub fn leader(&self) -> Option<(u32, Arc<Agent>)> {
         let inner = self.lock();
-        let leading = inner.agents.iter().filter_map(|it| Some((it.1.node().monitor().leads()?, it)));
-        leading.max_by_key(|(term, _)| *term).map(|(_, (number, agent))| (*number, agent.clone()))
+        let leaders = inner.agents.iter().filter_map(|(number, agent)| {
+            let term = agent.node().monitor().leads()?;
+            Some((term, number, agent))
+        });
+        let (_, number, agent) = leaders.max_by_key(|(term, ..)| *term)?;
+        Some((*number, agent.clone()))
     }
 
     /// Whether this node follows another leader.
@@ -392,6 +446,7 @@ impl World {
         let is_whole = |node: &Observation| {
             ids.len() == all && node.voters.len() == 1 && node.voters[0].iter().copied().collect::<BTreeSet<_>>() == ids
         };
+
         let newest =
             self.agents().into_iter().map(|(_, agent)| agent.node().monitor().observe().voters_since).max().flatten();
         self.settled_members().find(|node| is_whole(node) && node.voters_since >= newest)?.voters_since
@@ -423,24 +478,28 @@ impl World {
         !self.lock().wrong_clocks.is_empty()
     }
 
-    /// Counts the relocations since the last look.
+    /// Counts the relocations since the last observation.
     fn observe_relocations(&self) {
         let Some((_, agent)) = self.leader() else { return };
         let monitor = agent.node().monitor();
         let mut inner = self.lock();
         let (bytes, extents) = monitor.relocated();
-        if bytes > inner.relocated_bytes {
-            if std::mem::replace(&mut inner.relocated_bytes, bytes) == 0 {
-                inner.count("runs_that_relocate");
-            }
-            inner.count("relocated");
-            if extents >= monitor.limits().extents {
-                inner.count("extents_at_the_limit");
-            }
-            let old = monitor.topics().into_iter().find(|topic| Some(&*topic.name) == inner.old_topic);
-            if old.is_some_and(|topic| topic.partitions.iter().any(|partition| partition.relocated_bytes > 0)) {
-                inner.count("old_topic_relocated");
-            }
+        if bytes <= inner.relocated_bytes {
+            return;
+        }
+
+        if inner.relocated_bytes == 0 {
+            inner.count("runs_that_relocate");
+        }
+        inner.relocated_bytes = bytes;
+        inner.count("relocated");
+        if extents >= monitor.limits().extents {
+            inner.count("extents_at_the_limit");
+        }
+
+        let old = monitor.topics().into_iter().find(|topic| Some(&*topic.name) == inner.old_topic);
+        if old.is_some_and(|topic| topic.partitions.iter().any(|partition| partition.relocated_bytes > 0)) {
+            inner.count("old_topic_relocated");
         }
     }
 
@@ -448,11 +507,13 @@ impl World {
     pub fn observe_log(&self) -> BTreeMap<u32, Observation> {
         let nodes: BTreeMap<u32, _> =
             self.lock().agents.iter().map(|(number, agent)| (*number, agent.node().monitor().observe())).collect();
+
         self.observe_relocations();
         self.observe_leader(&nodes);
         for (number, node) in &nodes {
             self.observe_purge(*number, node.purged.map_or(0, |purged| purged.index + 1));
         }
+
         if let Some(healthy_ns) = self.healthy_ns() {
             let segment_bytes = self.lock().largest_segment_bytes;
             let checked = self.lock().model.check_deadlines(now_ns(), healthy_ns, segment_bytes);
@@ -464,10 +525,13 @@ impl World {
     fn observe_leader(&self, nodes: &BTreeMap<u32, Observation>) {
         let mut leaders = nodes.iter().filter_map(|(number, node)| Some((*number, node.leads?)));
         let only = leaders.next().filter(|(number, _)| self.serves(*number) && leaders.next().is_none());
+
         let Inner { health, trace, .. } = &mut *self.lock();
         let before = health.led();
         health.leader(only.map(|(_, term)| term), now_ns());
-        if let Some((number, term)) = only.filter(|_| health.led() != before) {
+        if let Some((number, term)) = only
+            && health.led() != before
+        {
             trace.event(now_ns(), format!("node {number} leads term {term}"));
         }
     }
@@ -505,63 +569,49 @@ impl World {
         self.observe_states();
         let refuses_producers = self.refuses_producers();
         let stepped = self.observe_steps(&numbered);
+
         let mut inner = self.lock();
-        let size = inner.nodes as usize;
         if let Some(recording) = &mut inner.recording {
             recording.hold("raft", now_ns(), terms(&numbered));
         }
-        let in_flight_bytes_max = inner.in_flight_bytes_max;
-        let Inner { raft, availability, served, readiness, stalled_disk, health, floors, last_floors, history, .. } =
-            &mut *inner;
-        let knows_all = |node: &Observation| node.voters.len() == 1 && node.voters[0].len() == size;
-        let knowing = numbered.iter().filter(|(_, node)| knows_all(node)).map(|(number, _)| *number).collect();
-        readiness.see(now_ns(), health, &knowing, &numbered.keys().copied().collect(), size);
-        let available = if size > 1 { availability.see(now_ns(), health, &numbered, size) } else { Ok(()) };
-        let all_served = served.see(now_ns(), health, availability.settled().filter(|_| !refuses_producers));
-        let bounded = stalled_disk.see(now_ns(), health, &numbered, size, in_flight_bytes_max);
-        let left = stalled_disk.take_left();
-        let term = raft.term();
-        let seen = raft.see(&Vec::from_iter(numbered.into_values()));
-        if raft.term() > term {
-            // The leader was elected since the last look.
-            floors.insert(raft.term(), last_floors.clone());
+        inner.observe_readiness(&numbered);
+        let mut liveness_failures = inner.check_liveness(&numbered, refuses_producers);
+        let seen = inner.check_raft(numbered);
+        for _ in 0..inner.stalled_disk.take_left() {
+            inner.count("left_a_stalled_disk");
         }
-        *last_floors = floors_of(history);
-        for (rare, node_id) in raft.take_rare() {
-            let number = inner.node_of(node_id);
-            inner.count_on(rare, number);
-        }
-        (0..left).for_each(|_| inner.count("left_a_stalled_disk"));
         drop(inner);
+
         if let Err(what) = seen {
             self.complain("raft", what);
         }
         if let Err(what) = stepped {
             self.complain("steps", what);
         }
-        // The sender would repeat it for ever, unless the entries happen to be cut at another place.
-        let fits = match seedlog_runtime::sim::oversized() {
-            Some(bytes) => Err(format!("a message of {bytes} bytes was too large")),
-            None => Ok(()),
-        };
-        for what in [available, all_served, bounded, fits].into_iter().filter_map(Result::err) {
+
+        // The sender would repeat it forever, unless the entries happen to be cut at another place.
+        if let Some(bytes) = seedlog_runtime::sim::oversized() {
+            liveness_failures.push(format!("a message of {bytes} bytes was too large"));
+        }
+        for what in liveness_failures {
             self.complain("liveness", what);
         }
     }
 
     /// Whether the leader may refuse a batch because producers have reached their limit.
     fn refuses_producers(&self) -> bool {
-        self.leader().is_some_and(|(_, agent)| {
-            let monitor = agent.node().monitor();
-            monitor.state().producers.bytes() + PRODUCER_BYTES + PRODUCER_ROW_BYTES
-                > monitor.limits().producer_bytes / 4 * 3
-        })
+        let Some((_, leader)) = self.leader() else { return false };
+        let monitor = leader.node().monitor();
+        let bytes_with_one_more = monitor.state().producers.bytes() + PRODUCER_BYTES + PRODUCER_ROW_BYTES;
+        bytes_with_one_more > monitor.limits().producer_bytes / 4 * 3
     }
 
     fn observe_states(&self) {
         for (number, agent) in self.agents() {
             let seen = self.lock().same_state.see(number, agent.node().monitor().checkpoint());
-            if let (Err(what), false) = (seen, self.complained()) {
+            if let Err(what) = seen
+                && !self.complained()
+            {
                 self.complain("same state", what);
             }
         }
@@ -572,14 +622,16 @@ impl World {
         self.leader().and_then(|(_, agent)| agent.node().monitor().leads()).unwrap_or(0)
     }
 
-    /// Checks what the running nodes did since the last look. `seen` are their states now.
+    /// Checks what the running nodes did since the last observation. `seen` are their states now.
     fn observe_steps(&self, seen: &BTreeMap<u32, Observation>) -> Result<(), String> {
         let agents = self.agents();
         let mut inner = self.lock();
-        agents.iter().filter_map(|(number, agent)| Some((agent, seen.get(number)?))).try_for_each(|(agent, seen)| {
+        for (number, agent) in &agents {
+            let Some(seen) = seen.get(number) else { continue };
             let (steps, end) = agent.node().monitor().steps_since(inner.steps.next(seen.node_id));
-            inner.steps.see(seen, &steps, end)
-        })
+            inner.steps.see(seen, &steps, end)?;
+        }
+        Ok(())
     }
 
     /// A running node says why it is not ready, on its own clock. `None`: it is ready.
@@ -593,6 +645,7 @@ impl World {
             inner.count("noticed_no_majority");
         }
         drop(inner);
+
         if let Err(what) = said {
             self.complain("readiness", what);
         }
@@ -608,7 +661,7 @@ impl World {
         matches!(self.lock().said.get(&number), Some(Some(Unready::Removed { .. })))
     }
 
-    /// A client that knows the whole cluster starts to wait for an answer, or has it.
+    /// A client that knows the whole cluster starts to wait for a response, or has it.
     pub fn waits(&self, client: u32, begins: bool) {
         self.lock().served.waits(client, begins.then(now_ns));
     }
@@ -626,7 +679,7 @@ impl World {
         }
     }
 
-    /// The node serves again. Notes what it has of each partition at this moment.
+    /// The node serves again. Records what it has of each partition at this moment.
     pub fn restarted(&self, node: u32, agent: &Agent) {
         let term = agent.node().monitor().status().term;
         let at_ns = now_ns();
@@ -636,6 +689,7 @@ impl World {
         } else {
             floors.range(..=term).next_back().map(|(_, floors)| floors.clone()).unwrap_or_default()
         };
+
         for place in history.living() {
             let Floor { acked_next_offset, trims_done, .. } = floors.get(&place).copied().unwrap_or_default();
             let (first_offset, next_offset) = range(agent, place);
@@ -644,10 +698,12 @@ impl World {
                 Restarted { node, at_ns, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
             history[place].restarts.push(restarted);
         }
-        for (place, _) in floors.iter().filter(|(place, floor)| floor.is_deleted && partition(agent, **place).is_some())
-        {
-            let what = format!("after a restart, node {node} has the deleted partition {place}");
-            history.complaints.push(Violation { check: "topics", what, at_ns: Some(at_ns) });
+
+        for (place, floor) in floors {
+            if floor.is_deleted && partition(agent, place).is_some() {
+                let what = format!("after a restart, node {node} has the deleted partition {place}");
+                history.complaints.push(Violation { check: "topics", what, at_ns: Some(at_ns) });
+            }
         }
     }
 }

@@ -18,7 +18,7 @@ fn main() -> std::process::ExitCode {
     const RUN_MAX: Duration = Duration::from_secs(180);
 
     if std::env::args().any(|argument| argument == "--list") {
-        // The answer for tools that list tests: all seeds are one test.
+        // The response for tools that list tests: all seeds are one test.
         println!("seeds: test");
         return std::process::ExitCode::SUCCESS;
     }

@@ -27,8 +27,8 @@ pub enum Step {
 /// A link that fails and recovers changes this often.
 const FLAP_MS: u64 = 300;
 
-/// The steps of a fault that hits `node`, with the milliseconds after which each happens. `None`: real processes have no
-/// such fault. sim/README.md has a table of these.
+/// The steps of a fault that hits `node`, with the milliseconds after which each happens. `None`: real processes have
+/// no such fault. sim/README.md has a table of these.
 pub fn steps(fault: &Fault, node: u32) -> Option<Vec<(u64, Step)>> {
     use Step::{BeginFault, Continue, Cut, EndFault, Kill, LosePower, Pause, Restore, Start, Stop, Transfer};
     let all: Vec<u32> = (1..=NODES).collect();

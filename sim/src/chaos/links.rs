@@ -12,7 +12,9 @@ pub struct Links(BTreeMap<Link, u32>);
 
 impl Links {
     pub fn cut(&mut self, links: &[Link], hosts: &[&Host]) {
-        links.iter().for_each(|link| *self.0.entry(*link).or_default() += 1);
+        for link in links {
+            *self.0.entry(*link).or_default() += 1;
+        }
         self.apply(hosts);
     }
 
@@ -33,7 +35,10 @@ impl Links {
 
     fn apply(&self, hosts: &[&Host]) {
         let host = |number: u32| hosts[number as usize - 1];
-        hosts.iter().for_each(|host| host.reconnect());
+        for host in hosts {
+            host.reconnect();
+        }
+
         for (from, to) in self.0.keys() {
             match (from, to) {
                 (0, to) => host(*to).cut_off(&[SWITCH], Cut::In),

@@ -79,6 +79,7 @@ pub fn main() -> ExitCode {
         eprintln!("ci/chaos: nothing to run: give --plan FILE or --seeds A..B");
         return ExitCode::from(2);
     }
+
     let mut failed = 0;
     for (number, (name, plan)) in plans.iter().enumerate() {
         println!("{name}: {} s of faults", plan.trouble_ms / 1_000);

@@ -131,6 +131,8 @@ impl Node {
     pub fn end_all_faults(&self) {
         let all = fs::read_dir(self.dir.join("faults")).expect("the run's own files").flatten();
         // The directory `unsynced` stays.
-        all.map(|entry| entry.path()).filter(|path| path.is_file()).for_each(|path| drop(fs::remove_file(path)));
+        for path in all.map(|entry| entry.path()).filter(|path| path.is_file()) {
+            drop(fs::remove_file(path));
+        }
     }
 }

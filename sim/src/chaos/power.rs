@@ -1,7 +1,7 @@
 //! Takes back unsynced writes, as a power loss does. `ci/lib/faults.c` saves what each write replaces, until a sync.
 //!
-//! A power loss here is milder than a simulated one: of the unsynced writes to one file, the last ones disappear, and the
-//! others survive. What a node writes through a memory map survives, and so do new, renamed and removed files.
+//! A power loss here is milder than a simulated one: of the unsynced writes to one file, the last ones disappear, and
+//! the others survive. What a node writes through a memory map survives, and so do new, renamed and removed files.
 
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
@@ -40,6 +40,7 @@ pub fn lose(data_dir: &Path, unsynced: &Path, rng: &mut ChaCha12Rng) -> io::Resu
             lost += 1;
         }
     }
+
     // The disk has no other unsynced data now.
     files(unsynced)?.iter().try_for_each(fs::remove_file)?;
     Ok(lost)

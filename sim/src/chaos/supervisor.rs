@@ -44,7 +44,9 @@ impl Supervisor {
     /// Starts all nodes. Must be called on the switch, by the thread that carries out the plan.
     pub fn start(plan: &Plan, setting: &Setting, world: &World, runtime: Handle) -> Supervisor {
         let mut nodes: Vec<Node> = (1..=NODES).map(|number| Node::new(number, &plan.config, setting)).collect();
-        nodes.iter_mut().for_each(Node::start);
+        for node in &mut nodes {
+            node.start();
+        }
         Supervisor {
             world: world.clone(),
             runtime,
@@ -82,11 +84,13 @@ impl Supervisor {
             node.end_all_faults();
             node.signal(libc::SIGCONT);
         }
-        (1..=NODES).for_each(|number| self.after(0, Step::Start(number)));
+        for number in 1..=NODES {
+            self.after(0, Step::Start(number));
+        }
         self.all_vote(wait_max)
     }
 
-    /// Waits until no node is about to stop, and each node answers, and knows a leader and all voters.
+    /// Waits until no node is about to stop, and each node responds, and knows a leader and all voters.
     pub fn all_vote(&mut self, wait_max: Duration) -> bool {
         let until = Instant::now() + wait_max;
         while Instant::now() < until {
@@ -100,7 +104,9 @@ impl Supervisor {
 
     /// Stops all nodes.
     pub fn end(mut self) {
-        self.nodes.iter_mut().for_each(Node::kill);
+        for node in &mut self.nodes {
+            node.kill();
+        }
     }
 
     fn now_ms(&self) -> u64 {
@@ -123,7 +129,9 @@ impl Supervisor {
             if fault.has_target() { format!("fault on node {number}: {fault:?}") } else { format!("fault {fault:?}") };
         eprintln!("{:>7.3} s  {text}", self.now_ms() as f64 / 1e3);
         self.world.event(text);
-        steps.into_iter().for_each(|(ms, step)| self.after(ms, step));
+        for (ms, step) in steps {
+            self.after(ms, step);
+        }
     }
 
     /// Takes the steps that are due, looks after the processes, and waits for a moment.
@@ -136,7 +144,10 @@ impl Supervisor {
         if !self.steps.is_empty() {
             self.last_step = Instant::now();
         }
-        (1..=NODES).for_each(|number| self.supervise(number));
+
+        for number in 1..=NODES {
+            self.supervise(number);
+        }
         std::thread::sleep(POLL_EVERY);
     }
 
@@ -183,7 +194,7 @@ impl Supervisor {
                     return;
                 };
                 let client = Client::connect(&address(0, number)).expect("an address");
-                // The answer may be a refusal: the plan does not know who leads.
+                // The response may be a refusal: the plan does not know who leads.
                 drop(self.runtime.spawn(async move { client.transfer_leader(Some(&to.id)).await }));
             }
         }

@@ -7,6 +7,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
         return Ok(());
     }
+
     let kept: BTreeMap<u64, &[u8]> = history.last.iter().map(|seen| (seen.offset, seen.value.as_slice())).collect();
     let (first_offset, _) = history.last_range;
     if first_offset > history.trimmed_to(u64::MAX) && history.deleted_at.is_none() {
@@ -15,6 +16,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
             history.trimmed_to(u64::MAX)
         ));
     }
+
     for (acked, produce) in history.acked() {
         for (offset, value) in (acked..).zip(&produce.values) {
             match kept.get(&offset) {

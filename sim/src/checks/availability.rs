@@ -2,7 +2,8 @@
 //! other node replaces a leader that the majority hears. (Raft without pre-votes breaks the second rule: a node that
 //! was cut off comes back with a newer term.)
 //!
-//! This file does not depend on the simulation: [`Availability::see`] gets the observed states and returns what is wrong.
+//! This file does not depend on the simulation: [`Availability::see`] gets the observed states and returns what is
+//! wrong.
 
 use crate::health::Health;
 use seedlog_raft::{Observation, ObservedVote};
@@ -45,16 +46,17 @@ impl Availability {
         size: usize,
     ) -> Result<(), String> {
         let long_enough = |since: Option<u64>, long_ns| since.is_some_and(|since| since + long_ns <= now_ns);
-        let in_peace = |leader: u32, node: u32| {
+        let is_undisturbed = |leader: u32, node: u32| {
             long_enough(health.undisturbed(node), SETTLED_NS)
                 && !nodes.get(&leader).is_some_and(|leader| leader.is_transferring)
                 && (leader == node || long_enough(health.linked(leader, node), SETTLED_NS))
         };
+
         if let Some(Settled { term, leader, followers }) = self.settled.take() {
-            let stay = followers.iter().filter(|follower| in_peace(leader, **follower)).count();
+            let stay = followers.iter().filter(|follower| is_undisturbed(leader, **follower)).count();
             let newer = nodes.iter().find(|(_, node)| node.vote.is_some_and(|vote| vote.term > term));
             if let Some((number, node)) = newer
-                && in_peace(leader, leader)
+                && is_undisturbed(leader, leader)
                 && (stay + 1) * 2 > size
             {
                 let vote = node.vote.map_or(0, |vote| vote.term);
@@ -64,27 +66,30 @@ impl Availability {
                 ));
             }
         }
+
         let leading = nodes.iter().filter_map(|(number, node)| Some((node.leads?, *number)));
-        let Some((term, leader)) = leading.max() else { return self.led(now_ns, health, nodes, size) };
+        let Some((term, leader)) = leading.max() else { return self.check_has_leader(now_ns, health, nodes, size) };
         if self.led.is_none_or(|(led, _)| led < term) {
             self.led = Some((term, now_ns));
         }
+
         let leads_since = self.led.map(|(_, since)| since);
         let hears = |node: &Observation| {
             node.vote.is_some_and(|vote| vote.term == term && vote.granted && vote.node_id == nodes[&leader].node_id)
         };
         let followers = nodes.iter().filter(|(number, node)| **number != leader && hears(node));
-        let followers = followers.map(|(number, _)| *number).filter(|number| in_peace(leader, *number));
+        let followers = followers.map(|(number, _)| *number).filter(|number| is_undisturbed(leader, *number));
         let followers: Vec<u32> = followers.collect();
+
         // Only while no change of the voters is in progress.
         let [voters] = &nodes[&leader].voters[..] else { return Ok(()) };
-        let vote = followers.iter().chain([&leader]).filter(|number| voters.contains(&nodes[number].node_id)).count();
+        let voting = followers.iter().chain([&leader]).filter(|number| voters.contains(&nodes[number].node_id)).count();
         let none_newer = nodes.values().all(|node| node.vote.is_none_or(|vote| vote.term <= term));
-        let majority = (followers.len() + 1) * 2 > size && vote == followers.len() + 1 && voters.len() == size;
-        if majority && none_newer && in_peace(leader, leader) && long_enough(leads_since, SETTLED_NS) {
+        let majority = (followers.len() + 1) * 2 > size && voting == followers.len() + 1 && voters.len() == size;
+        if majority && none_newer && is_undisturbed(leader, leader) && long_enough(leads_since, SETTLED_NS) {
             self.settled = Some(Settled { term, leader, followers });
         }
-        self.led(now_ns, health, nodes, size)
+        self.check_has_leader(now_ns, health, nodes, size)
     }
 
     /// The term and the nodes of the settled majority, the leader first.
@@ -93,8 +98,8 @@ impl Availability {
         Some((*term, [*leader].into_iter().chain(followers.iter().copied())))
     }
 
-    /// Whether an undisturbed majority has a leader.
-    fn led(
+    /// Checks that an undisturbed majority has a leader.
+    fn check_has_leader(
         &mut self,
         now_ns: u64,
         health: &Health,
@@ -108,36 +113,45 @@ impl Availability {
             let hears = leader == number || health.linked(leader, number).is_some();
             hears && nodes[&number].vote.is_some_and(granted)
         };
-        for number in nodes.keys().filter(|number| nodes.keys().any(|leader| follows(*leader, **number))) {
-            self.led_ns.insert(*number, now_ns);
-        }
-        let long_enough = |since: Option<u64>| since.is_some_and(|since| since + LED_MAX_NS <= now_ns);
-        let calm = nodes.keys().copied().filter(|number| long_enough(health.undisturbed(*number)));
-        let mut calm: Vec<u32> = calm.collect();
-        // Removes nodes that do not reach the others.
-        loop {
-            let cut = |one: &u32| {
-                let unheard = |other: &&u32| *other != one && !long_enough(health.linked(*one, **other));
-                calm.iter().filter(unheard).count()
-            };
-            match calm.iter().map(|one| (cut(one), *one)).max() {
-                Some((cut, one)) if cut > 0 => calm.retain(|other| *other != one),
-                _ => break,
+        for &number in nodes.keys() {
+            if nodes.keys().any(|&leader| follows(leader, number)) {
+                self.led_ns.insert(number, now_ns);
             }
         }
+
+        let calm = undisturbed_and_connected(now_ns, health, nodes);
         // All of them agree that all machines are voters.
         let voters = |number: &u32| {
             let node = &nodes[number];
             node.voters.len() == 1 && node.voters[0].len() == size && node.voters[0].contains(&node.node_id)
         };
-        let unled =
+        let is_leaderless =
             calm.iter().all(|number| self.led_ns.get(number).is_none_or(|led_ns| led_ns + LED_MAX_NS <= now_ns));
-        if calm.len() * 2 <= size || !calm.iter().all(voters) || !unled {
+        if calm.len() * 2 <= size || !calm.iter().all(voters) || !is_leaderless {
             return Ok(());
         }
         let seconds = LED_MAX_NS / 1_000_000_000;
         Err(format!("no node leads, although no fault has disturbed the nodes {calm:?} of {size} for {seconds} s"))
     }
+}
+
+/// The nodes that have been undisturbed, and connected to each other, for [`LED_MAX_NS`].
+fn undisturbed_and_connected(now_ns: u64, health: &Health, nodes: &BTreeMap<u32, Observation>) -> Vec<u32> {
+    let long_enough = |since: Option<u64>| since.is_some_and(|since| since + LED_MAX_NS <= now_ns);
+    let calm = nodes.keys().copied().filter(|number| long_enough(health.undisturbed(*number)));
+    let mut calm: Vec<u32> = calm.collect();
+    // Removes nodes that do not reach the others.
+    loop {
+        let cut = |one: &u32| {
+            let unheard = |other: &&u32| *other != one && !long_enough(health.linked(*one, **other));
+            calm.iter().filter(unheard).count()
+        };
+        match calm.iter().map(|one| (cut(one), *one)).max() {
+            Some((cut, one)) if cut > 0 => calm.retain(|other| *other != one),
+            _ => break,
+        }
+    }
+    calm
 }
 
 #[cfg(test)]
@@ -180,9 +194,11 @@ mod tests {
         of.into_iter().map(|node| (node.node_id as u32, node)).collect()
     }
 
-    fn well() -> Health {
+    fn healthy() -> Health {
         let mut health = Health::default();
-        (1..=3).for_each(|number| health.node(number, true, 0));
+        for number in 1..=3 {
+            health.node(number, true, 0);
+        }
         health
     }
 
@@ -201,7 +217,7 @@ mod tests {
     #[test]
     fn canary_one_that_was_cut_off_begins_a_term() {
         let mut availability = Availability::default();
-        let health = cut_off(well());
+        let health = cut_off(healthy());
         assert_eq!(availability.see(0, &health, &led(), 3), Ok(()));
         assert_eq!(availability.see(4 * SECOND, &health, &led(), 3), Ok(()));
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
@@ -210,9 +226,9 @@ mod tests {
 
     #[test]
     fn a_new_term_is_fine_when_the_leader_was_to_transfer_and_could_not() {
-        // Seed 41000067: the node that was to take over the leadership was cut off and came back much later.
+        // Seed 41000067: the node that was to take over leadership was cut off and came back much later.
         let mut availability = Availability::default();
-        let health = cut_off(well());
+        let health = cut_off(healthy());
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
             nodes.entry(1).and_modify(|leader| leader.is_transferring = true);
             nodes
@@ -227,13 +243,13 @@ mod tests {
     fn a_new_term_is_fine_when_the_leader_is_disturbed_or_has_just_begun() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
         let mut availability = Availability::default();
-        let mut health = cut_off(well());
+        let mut health = cut_off(healthy());
         availability.see(0, &health, &led(), 3).unwrap();
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         health.node(1, false, 4 * SECOND);
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
         let mut availability = Availability::default();
-        let health = cut_off(well());
+        let health = cut_off(healthy());
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
     }
@@ -241,7 +257,7 @@ mod tests {
     #[test]
     fn canary_no_leader_although_two_nodes_hear_each_other() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
-        let health = cut_off(well());
+        let health = cut_off(healthy());
         assert_eq!(Availability::default().see(9 * SECOND, &health, &no_leader, 3), Ok(()));
         assert!(Availability::default().see(10 * SECOND, &health, &no_leader, 3).is_err());
         assert_eq!(Availability::default().see(10 * SECOND, &health, &led(), 3), Ok(()));

@@ -9,6 +9,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
         return Ok(());
     }
+
     let by_value = history.by_value();
     let mut last: BTreeMap<(u32, u64), u64> = BTreeMap::new();
     let placed: BTreeMap<u64, &[u8]> = history.placed().collect();
@@ -28,6 +29,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
             return Err(Violation { check: "exactly once", what, at_ns: None });
         }
     }
+
     let there = placed.into_values().collect::<BTreeSet<_>>();
     let untrimmed_ns = history.untrimmed_since_ns();
     for produce in history.produces.iter().filter(|produce| produce.is_skipped && produce.called_ns >= untrimmed_ns) {

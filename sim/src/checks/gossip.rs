@@ -28,7 +28,7 @@ pub fn blind(views: &Views) -> Option<(u64, u64)> {
 pub struct Nonces(BTreeSet<[u8; 24]>);
 
 impl Nonces {
-    /// Notes the nonce of one more datagram, and returns whether an earlier one had it.
+    /// Records the nonce of one more datagram, and returns whether an earlier one had it.
     pub fn repeats(&mut self, nonce: [u8; 24]) -> bool {
         !self.0.insert(nonce)
     }

@@ -24,12 +24,11 @@ impl Groups {
 
     /// The group delivers or commits `offset`. No record before `first_offset` is left.
     pub fn reaches(&self, group: &'static str, place: Place, offset: u64, first_offset: u64) -> Result<(), String> {
-        match self.processed(group, place).max(first_offset) {
-            end if offset > end => {
-                Err(format!("group {group} has not processed offset {end} of {place}, and is already at {offset}"))
-            }
-            _ => Ok(()),
+        let end = self.processed(group, place).max(first_offset);
+        if offset > end {
+            return Err(format!("group {group} has not processed offset {end} of {place}, and is already at {offset}"));
         }
+        Ok(())
     }
 }
 

@@ -6,8 +6,12 @@ use crate::history::{History, Violation};
 const AHEAD_MS_MAX: i64 = 60_000 + 15_000;
 
 pub fn check(history: &History) -> Result<(), Violation> {
+    if history.clocks_mislead {
+        return Ok(());
+    }
+
     // Append times never decrease, so the last one is the highest.
-    let Some(last) = history.last.last().filter(|_| !history.clocks_mislead) else { return Ok(()) };
+    let Some(last) = history.last.last() else { return Ok(()) };
     check_time(last.append_time_ms, history.began_ms, last.at_ns).map_err(|what| Violation {
         check: "log time",
         what: format!("at offset {}, {what}", last.offset),

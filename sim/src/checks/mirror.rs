@@ -19,6 +19,7 @@ pub fn check(source: &Log, copy: &Log) -> Result<(), String> {
     if copy.next_offset != source.next_offset {
         return Err(format!("the copy ends at offset {}, and the source at {}", copy.next_offset, source.next_offset));
     }
+
     let Some(trimmed) = copy.records.len().checked_sub(source.records.len()) else {
         return Err(format!("the copy has {} of {} records", copy.records.len(), source.records.len()));
     };

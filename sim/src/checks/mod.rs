@@ -77,9 +77,10 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
     found
 }
 
-/// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`], [`stalled_disk`], [`steps`],
-/// [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and
-/// a single record is acknowledged). The check [`topics`] needs the histories of all partitions.
+/// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`],
+/// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], the situation of a
+/// scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record is
+/// acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())
 }
@@ -102,6 +103,7 @@ pub(crate) mod sample {
         for (first_offset, values) in acked {
             history.produces.push(produce(Outcome::Acked { first_offset: *first_offset, at_ns: 1 }, values));
         }
+
         for value in unknown {
             history.produces.push(produce(Outcome::Unknown, &[value]));
         }

@@ -9,18 +9,33 @@ pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
         return Ok(());
     }
+
+    let mut log = FinalLog::default();
+    check_final_read(history, &mut log)?;
+    check_all_reads(history, &mut log)?;
+    check_trimmed_records(history)?;
+    check_replicas(history)
+}
+
+#[derive(Default)]
+struct FinalLog<'a> {
+    /// The values of the final read, by offset.
+    values: BTreeMap<u64, &'a [u8]>,
+    /// The offset at which each value was read.
+    offsets: BTreeMap<&'a [u8], u64>,
+}
+
+/// Checks that the final read has no gaps or duplicates, and fills `log` with it.
+fn check_final_read<'a>(history: &'a History, log: &mut FinalLog<'a>) -> Result<(), Violation> {
     let (first_offset, next_offset) = history.last_range;
-    let by_value = history.by_value();
-    let mut truth: BTreeMap<u64, &[u8]> = BTreeMap::new();
-    let mut place_of: BTreeMap<&[u8], u64> = BTreeMap::new();
     for (seen, expected) in history.last.iter().zip(first_offset..) {
         if seen.offset != expected {
             return violation(format!("after heal offset {expected} is missing: {} follows", seen.offset), None);
         }
-        if let Some(other) = place_of.insert(&seen.value, seen.offset) {
+        if let Some(other) = log.offsets.insert(&seen.value, seen.offset) {
             return violation(format!("{} is at offset {other} and again at {}", show(&seen.value), seen.offset), None);
         }
-        truth.insert(seen.offset, &seen.value);
+        log.values.insert(seen.offset, &seen.value);
     }
     if history.last.len() as u64 != next_offset - first_offset {
         let what = format!("{} records read of {first_offset}..{next_offset}", history.last.len());
@@ -30,6 +45,14 @@ pub fn check(history: &History) -> Result<(), Violation> {
         let what = format!("append time goes back at offset {}", pair[1].offset);
         return violation(what, None);
     }
+    Ok(())
+}
+
+/// Compares every record that a client has read with its produce call, and with the final log.
+fn check_all_reads<'a>(history: &'a History, log: &mut FinalLog<'a>) -> Result<(), Violation> {
+    let (first_offset, next_offset) = history.last_range;
+    let by_value = history.by_value();
+
     // The call and the first offset of the last batch that was found whole.
     let mut whole = None;
     for seen in history.all_read() {
@@ -40,16 +63,18 @@ pub fn check(history: &History) -> Result<(), Violation> {
             );
         };
         // Finds a record that was read at two offsets, of which one has been trimmed since.
-        if let Some(other) = place_of.insert(&seen.value, seen.offset).filter(|other| *other != seen.offset) {
+        if let Some(other) = log.offsets.insert(&seen.value, seen.offset).filter(|other| *other != seen.offset) {
             let what = format!("{} was at offset {other} and is also at {}", show(&seen.value), seen.offset);
             return violation(what, Some(seen.at_ns));
         }
+
         let produce = &history.produces[*call];
         if produce.outcome == Outcome::Refused {
             let what = format!("offset {} holds {}, whose produce was refused", seen.offset, show(&seen.value));
             return violation(what, Some(seen.at_ns));
         }
-        match truth.get(&seen.offset) {
+
+        match log.values.get(&seen.offset) {
             Some(value) if *value == seen.value.as_slice() => {}
             None if seen.offset < first_offset => {}
             other => {
@@ -63,17 +88,20 @@ pub fn check(history: &History) -> Result<(), Violation> {
                 return violation(what, Some(seen.at_ns));
             }
         }
+
         // A produce call is atomic: its records are next to each other.
         let start = seen.offset.checked_sub(*nth as u64);
-        if whole.replace((*call, start)) == Some((*call, start)) {
+        if whole == Some((*call, start)) {
             continue;
         }
-        let torn = start.is_none_or(|start| {
-            (start..).zip(&produce.values).any(|(offset, value)| {
-                offset >= first_offset && truth.get(&offset).is_some_and(|found| found != value)
-                    || offset >= next_offset
-            })
-        });
+        whole = Some((*call, start));
+        let is_missing = |offset: u64, value: &[u8]| {
+            offset >= next_offset || log.values.get(&offset).is_some_and(|found| *found != value)
+        };
+        let torn = match start {
+            Some(start) => (start..).zip(&produce.values).any(|(offset, value)| is_missing(offset, value)),
+            None => true,
+        };
         if torn {
             return violation(
                 format!("a part of the batch around offset {} is missing", seen.offset),
@@ -81,16 +109,23 @@ pub fn check(history: &History) -> Result<(), Violation> {
             );
         }
     }
+    Ok(())
+}
+
+/// Checks that no trimmed offset held two different values.
+fn check_trimmed_records(history: &History) -> Result<(), Violation> {
+    let (first_offset, _) = history.last_range;
+    let mut trimmed = BTreeMap::new();
     for (offset, value) in history.placed().filter(|(offset, _)| *offset < first_offset) {
-        if let Some(other) = truth.insert(offset, value).filter(|other| *other != value) {
+        if let Some(other) = trimmed.insert(offset, value).filter(|other| *other != value) {
             return violation(format!("offset {offset} held both {} and {}", show(other), show(value)), None);
         }
     }
-    replicas(history)
+    Ok(())
 }
 
 /// Compares every replica with the final log and with the other replicas.
-fn replicas(history: &History) -> Result<(), Violation> {
+fn check_replicas(history: &History) -> Result<(), Violation> {
     let (first_offset, next_offset) = history.last_range;
     let mut known: BTreeMap<u64, (&str, &Copied)> = BTreeMap::new();
     for Replica { owner, first_offset: first, records } in &history.replicas {
@@ -112,6 +147,7 @@ fn replicas(history: &History) -> Result<(), Violation> {
                 );
                 return violation(what, None);
             }
+
             let read = offset.checked_sub(first_offset).and_then(|nth| history.last.get(nth as usize));
             if let Some(read) = read
                 && read.value != *value
@@ -121,6 +157,7 @@ fn replicas(history: &History) -> Result<(), Violation> {
                 return violation(what, None);
             }
         }
+
         let next = first + records.len() as u64;
         if next != next_offset {
             return violation(format!("{owner} has the log up to offset {next}, it ends at {next_offset}"), None);
@@ -204,7 +241,7 @@ mod tests {
             let records = (0..).zip(values).map(copied).collect();
             history.replicas.push(Replica { owner: owner.to_owned(), first_offset: 0, records });
         }
-        history.replicas[1].records.last_mut().into_iter().for_each(edit);
+        edit(history.replicas[1].records.last_mut().unwrap());
         check(&history).is_ok()
     }
 

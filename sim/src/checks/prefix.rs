@@ -8,6 +8,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
     if !history.complete {
         return Ok(());
     }
+
     let there: BTreeSet<&[u8]> = history.placed().map(|(_, value)| value).collect();
     let untrimmed_ns = history.untrimmed_since_ns();
     // For each producer: the first record that is not in the log.
@@ -27,6 +28,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
                 );
                 return Err(Violation { check: "prefix", what, at_ns: None });
             }
+
             // A record that is not there may have been trimmed.
             let is_missing = match produce.outcome {
                 Outcome::Refused => true,
@@ -48,7 +50,9 @@ mod tests {
     use crate::history::{History, Outcome};
 
     fn of_one_life(mut history: History) -> History {
-        history.produces.iter_mut().for_each(|produce| produce.in_order = Some(1));
+        for produce in &mut history.produces {
+            produce.in_order = Some(1);
+        }
         history
     }
 

@@ -1,7 +1,7 @@
 //! While stalled or full disks are the only faults, the cluster makes progress within a bound: a majority with sound
 //! disks acknowledges writes, and a leader whose followers are full commits its entries, so that a trim works.
 
-/// A leader needs up to 4 s to notice a stall, and perhaps a second attempt to transfer the leadership. Then the
+/// A leader needs up to 4 s to notice a stall, and perhaps a second attempt to transfer leadership. Then the
 /// clients must give up their calls to it.
 const PAUSE_MAX_NS: u64 = 15_000_000_000;
 

@@ -5,7 +5,7 @@
 //! - All nodes have the same entry at a committed index.
 //! - A new leader has all entries that were committed before.
 //! - A node applies only committed entries, and a committed entry is on the disks of a majority.
-//! - A node that has applied a change of the membership uses the new membership.
+//! - A node that has applied a membership change uses the new membership.
 //!
 //! This file does not depend on the simulation: [`Raft::see`] gets the observed states and returns what is wrong.
 
@@ -50,33 +50,42 @@ impl Raft {
     /// A description of what is wrong.
     pub fn see(&mut self, nodes: &[Observation]) -> Result<(), String> {
         for node in nodes {
-            self.vote(node)?;
-            self.same_life(node);
-            self.entries(node)?;
-            self.members(node)?;
-            let learner = node.learners.contains(&node.node_id);
-            // If the tail is lost, the node's earlier acknowledgement still counts: the node votes for no candidate
-            // that has less.
-            let had = self.nodes.get(&node.node_id).filter(|_| node.tail_lost).map_or(0, |seen| seen.durable_end);
-            let seen = Seen {
-                vote: node.vote,
-                durable_end: node.durable_end.max(had),
-                last: node.last,
-                committed: node.committed,
-                cuts: node.cuts,
-                memory_cuts: node.memory_cuts,
-                leads: node.leads,
-                learner,
-            };
-            self.nodes.insert(node.node_id, seen);
+            self.check_vote(node)?;
+            self.find_rare_states(node);
+            self.check_entries(node)?;
+            self.check_membership(node)?;
+            self.remember(node);
         }
+
         // In the order of terms: an older leader's entries were committed before.
         let mut leading: Vec<(u64, &Observation)> = nodes.iter().filter_map(|node| Some((node.leads?, node))).collect();
         leading.sort_by_key(|(term, _)| *term);
         for (term, node) in leading {
-            self.leader(term, node)?;
+            self.check_leader(term, node)?;
         }
-        nodes.iter().try_for_each(|node| self.commit(node))
+        nodes.iter().try_for_each(|node| self.check_commit(node))
+    }
+
+    fn remember(&mut self, node: &Observation) {
+        let learner = node.learners.contains(&node.node_id);
+        // If the tail is lost, the node's earlier acknowledgement still counts: the node votes for no candidate
+        // that has less.
+        let acknowledged_end = match self.nodes.get(&node.node_id) {
+            Some(seen) if node.tail_lost => seen.durable_end,
+            _ => 0,
+        };
+
+        let seen = Seen {
+            vote: node.vote,
+            durable_end: node.durable_end.max(acknowledged_end),
+            last: node.last,
+            committed: node.committed,
+            cuts: node.cuts,
+            memory_cuts: node.memory_cuts,
+            leads: node.leads,
+            learner,
+        };
+        self.nodes.insert(node.node_id, seen);
     }
 
     /// The process ended: state that was only in memory is gone.
@@ -103,28 +112,29 @@ impl Raft {
         self.leaders.last_key_value().map_or(0, |(term, _)| *term)
     }
 
-    fn vote(&mut self, node: &Observation) -> Result<(), String> {
+    fn check_vote(&mut self, node: &Observation) -> Result<(), String> {
         let before = self.nodes.get(&node.node_id).and_then(|seen| seen.vote);
         let name = node.node_id;
         match (before, node.vote) {
             (Some(before), None) => return Err(format!("node {name:x} has forgotten its vote {before:?}")),
             (Some(before), Some(now)) => {
-                let back = now.term < before.term
-                    || now.term == before.term && before.granted && !now.granted
-                    || now.term == before.term && before.granted == now.granted && before.node_id != now.node_id;
-                if back {
+                let lost_grant = before.granted && !now.granted;
+                let changed_candidate = before.granted == now.granted && before.node_id != now.node_id;
+                let changed_within_term = now.term == before.term && (lost_grant || changed_candidate);
+                if now.term < before.term || changed_within_term {
                     return Err(format!("the vote of node {name:x} went back from {before:?} to {now:?}"));
                 }
             }
             (None, _) => {}
         }
+
         match node.vote {
-            Some(ObservedVote { term, granted: true, node_id }) => self.leads(term, node_id, name),
+            Some(ObservedVote { term, granted: true, node_id }) => self.record_leader(term, node_id, name),
             _ => Ok(()),
         }
     }
 
-    fn leads(&mut self, term: u64, leader: u64, said_by: u64) -> Result<(), String> {
+    fn record_leader(&mut self, term: u64, leader: u64, said_by: u64) -> Result<(), String> {
         match self.leaders.insert(term, leader) {
             Some(other) if other != leader => {
                 Err(format!("node {said_by:x} says that {leader:x} leads term {term}, which {other:x} led"))
@@ -138,7 +148,7 @@ impl Raft {
     }
 
     /// Finds rare states by comparing with the node's last report from the same process.
-    fn same_life(&mut self, node: &Observation) {
+    fn find_rare_states(&mut self, node: &Observation) {
         let Some(seen) = self.nodes.get(&node.node_id) else { return };
         if node.cuts > seen.cuts {
             let installed = node.purged > seen.last;
@@ -150,23 +160,26 @@ impl Raft {
         if seen.leads.is_some() && node.leads.is_none() {
             self.rare.push(("step_down", node.node_id));
         }
+
         let votes = node.voters.iter().any(|voters| voters.contains(&node.node_id));
         if seen.learner && votes && !node.learners.contains(&node.node_id) {
             self.rare.push(("learner_promoted", node.node_id));
         }
     }
 
-    fn entries(&mut self, node: &Observation) -> Result<(), String> {
+    fn check_entries(&mut self, node: &Observation) -> Result<(), String> {
         let name = node.node_id;
         if node.applied > node.committed.max(node.purged) {
             let what = format!("node {name:x} has applied {:?}, committed is {:?}", node.applied, node.committed);
             return Err(what);
         }
+
         // Compares with the log, not with `committed`: before a node installs a snapshot, it knows that the snapshot's
         // last entry is committed.
         if node.applied > node.last.max(node.purged) {
             return Err(format!("node {name:x} has applied {:?}, its log ends at {:?}", node.applied, node.last));
         }
+
         let before = self.nodes.get(&name).and_then(|seen| seen.committed);
         if node.committed < before {
             return Err(format!(
@@ -174,6 +187,7 @@ impl Raft {
                 node.committed
             ));
         }
+
         for EntryId { term, index } in [node.committed, node.applied].into_iter().flatten() {
             if let Some(other) = self.terms.insert(index, term)
                 && other != term
@@ -186,17 +200,20 @@ impl Raft {
         Ok(())
     }
 
-    fn members(&mut self, node: &Observation) -> Result<(), String> {
+    fn check_membership(&mut self, node: &Observation) -> Result<(), String> {
         let name = node.node_id;
-        if let Some(since) = node.voters_since.filter(|_| node.voters_since <= node.committed) {
+        if let Some(since) = node.voters_since
+            && Some(since) <= node.committed
+        {
             let now = (&node.voters, &node.learners);
-            let known = self.memberships.entry(since).or_insert_with(|| (now.0.clone(), now.1.clone()));
+            let known = self.memberships.entry(since).or_insert_with(|| (node.voters.clone(), node.learners.clone()));
             if (&known.0, &known.1) != now {
                 return Err(format!(
                     "since {since} node {name:x} has the voters and learners {now:?}, others have {known:?}"
                 ));
             }
         }
+
         let applied = node.members_at.and_then(|applied| self.memberships.range(..=applied).next_back());
         if let Some((since, (voters, _))) = applied
             && node.voters_since < Some(*since)
@@ -209,12 +226,13 @@ impl Raft {
         Ok(())
     }
 
-    fn leader(&mut self, term: u64, node: &Observation) -> Result<(), String> {
-        self.leads(term, node.node_id, node.node_id)?;
+    fn check_leader(&mut self, term: u64, node: &Observation) -> Result<(), String> {
+        self.record_leader(term, node.node_id, node.node_id)?;
         // An old leader that does not know about the newer term yet need not have its entries.
         if term < self.term() {
             return Ok(());
         }
+
         let earlier = self.term_ends.range(..term).max_by_key(|(_, index)| **index);
         if let Some((committed, index)) = earlier {
             let committed = EntryId { term: *committed, index: *index };
@@ -230,7 +248,7 @@ impl Raft {
     }
 
     /// A newly committed entry must be on the disks of a majority; during a change of voters, of both majorities.
-    fn commit(&mut self, node: &Observation) -> Result<(), String> {
+    fn check_commit(&mut self, node: &Observation) -> Result<(), String> {
         if node.committed <= self.committed {
             return Ok(());
         }
@@ -241,6 +259,7 @@ impl Raft {
         if node.leads.is_none() || node.committed < node.voters_since {
             return Ok(());
         }
+
         for voters in &node.voters {
             let has_it = |voter: &&u64| self.nodes.get(*voter).is_some_and(|seen| seen.durable_end > committed.index);
             let count = voters.iter().filter(has_it).count();

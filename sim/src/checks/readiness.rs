@@ -27,7 +27,7 @@ struct CutOff {
     since_ns: u64,
     /// How many nodes it reaches at most, itself included.
     reached: usize,
-    /// The nodes to which its link is cut. When a link works again, answers arrive that were sent before the cut or
+    /// The nodes to which its link is cut. When a link works again, responses arrive that were sent before the cut or
     /// during it, and the node may rely on them (seed 740501).
     links: BTreeSet<u32>,
 }
@@ -35,25 +35,14 @@ struct CutOff {
 impl Readiness {
     /// `up`: the running nodes whose log names as many voters as there are machines. `running`: all running nodes.
     pub fn see(&mut self, now_ns: u64, health: &Health, up: &BTreeSet<u32>, running: &BTreeSet<u32>, size: usize) {
-        let reached = |from: u32| {
-            if !health.has_cuts() {
-                return running.len();
-            }
-            let mut reached = BTreeSet::from([from]);
-            let mut new = vec![from];
-            while let Some(one) = new.pop() {
-                let next = running.iter().filter(|other| !health.is_cut(one, **other));
-                new.extend(next.filter(|other| reached.insert(**other)));
-            }
-            reached.len()
-        };
         let mut before = std::mem::take(&mut self.cut_off);
-        // A paused node reads the answers from before the cut only when it continues (seed 3250124).
+        // A paused node reads the responses from before the cut only when it continues (seed 3250124).
         if health.has_pause {
             before.clear();
         }
+
         for number in up {
-            let count = reached(*number);
+            let count = count_reachable(*number, health, running);
             if count * 2 <= size {
                 let links = (1..=size as u32).filter(|other| health.is_cut(*number, *other)).collect();
                 let earlier = before.remove(number).filter(|earlier| earlier.links.is_subset(&links));
@@ -89,7 +78,9 @@ impl Readiness {
                 "node {number} says that it is ready, although it has reached no majority for {ms} ms"
             ));
         }
-        self.noticed += u64::from(self.counted.insert(number));
+        if self.counted.insert(number) {
+            self.noticed += 1;
+        }
         Ok(())
     }
 
@@ -97,6 +88,24 @@ impl Readiness {
     pub fn take_noticed(&mut self) -> u64 {
         std::mem::take(&mut self.noticed)
     }
+}
+
+/// How many running nodes `from` reaches, directly or through other nodes, itself included.
+fn count_reachable(from: u32, health: &Health, running: &BTreeSet<u32>) -> usize {
+    if !health.has_cuts() {
+        return running.len();
+    }
+
+    let mut reached = BTreeSet::from([from]);
+    let mut to_visit = vec![from];
+    while let Some(one) = to_visit.pop() {
+        for &other in running {
+            if !health.is_cut(one, other) && reached.insert(other) {
+                to_visit.push(other);
+            }
+        }
+    }
+    reached.len()
 }
 
 #[cfg(test)]
@@ -109,7 +118,9 @@ mod tests {
     fn after(ms: u64, running: &[u32], cut: &[(u32, u32)], ready: bool) -> (Result<(), String>, u64) {
         let mut readiness = Readiness::default();
         let mut health = Health::default();
-        cut.iter().for_each(|(one, other)| health.cut(*one, *other, true));
+        for (one, other) in cut {
+            health.cut(*one, *other, true);
+        }
         let running: BTreeSet<u32> = running.iter().copied().collect();
         readiness.see(0, &health, &running, &running, 3);
         readiness.see(ms * MS, &health, &running, &running, 3);
@@ -152,7 +163,9 @@ mod tests {
             let mut health = Health::default();
             let alone = BTreeSet::from([1]);
             health.has_pause = has_pause;
-            [0, LATER].into_iter().for_each(|now_ns| readiness.see(now_ns, &health, &alone, &alone, 3));
+            for now_ns in [0, LATER] {
+                readiness.see(now_ns, &health, &alone, &alone, 3);
+            }
             assert_eq!(readiness.says(LATER, 1, true, 100, true).is_ok(), has_pause);
         }
     }

@@ -22,6 +22,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
             if !is_gone || limits.any(|(limit, bytes)| allows(limit, start, produce.called_ns, *bytes)) {
                 continue;
             }
+
             let limits = history.limits.iter().filter(|limit| limit.ended_ns.is_none_or(|at| at > produce.called_ns));
             let what = format!(
                 "retention trimmed offset {acked} of client {} at most {} ms after the client produced it, and no limit \
@@ -59,8 +60,14 @@ pub fn bytes_max_of(lengths: impl IntoIterator<Item = usize>) -> u64 {
 /// Whether the record that was produced at `called_ns` may have exceeded the limit while the limit was in force.
 fn allows(limit: &Limit, start: &Start, called_ns: u64, bytes: u64) -> bool {
     let until_ns = limit.ended_ns.map_or(start.at_ns, |ended_ns| ended_ns.min(start.at_ns));
-    let Some(age_ns) = until_ns.checked_sub(called_ns).filter(|_| limit.called_ns <= until_ns) else { return false };
-    (1..bytes).contains(&limit.bytes_max) || limit.age_ms_max > 0 && age_ns / 4 >= limit.age_ms_max * 1_000_000 / 5
+    if until_ns < called_ns || until_ns < limit.called_ns {
+        return false;
+    }
+
+    let age_ns = until_ns - called_ns;
+    let is_too_large = limit.bytes_max > 0 && bytes > limit.bytes_max;
+    let is_too_old = limit.age_ms_max > 0 && age_ns / 4 >= limit.age_ms_max * 1_000_000 / 5;
+    is_too_large || is_too_old
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ const STATES_MAX: usize = 64;
 pub struct SameState {
     /// The first node that was seen after an entry, and its state.
     states: BTreeMap<Option<EntryId>, (u32, State)>,
-    /// By node: its entry at the last look.
+    /// By node: its entry at the last observation.
     seen: BTreeMap<u32, Option<EntryId>>,
 }
 
@@ -22,6 +22,7 @@ impl SameState {
         if self.seen.insert(node, last) == Some(last) {
             return Ok(());
         }
+
         let Some((other_node, other)) = self.states.get(&last) else {
             self.states.insert(last, (node, state));
             if self.states.len() > STATES_MAX {
@@ -29,12 +30,18 @@ impl SameState {
             }
             return Ok(());
         };
-        let part = match () {
-            () if state == *other => return Ok(()),
-            () if state.topics != other.topics => "topics",
-            () if state.producers != other.producers => "producers",
-            () if state.groups != other.groups => "groups",
-            () => "counters",
+        if state == *other {
+            return Ok(());
+        }
+
+        let part = if state.topics != other.topics {
+            "topics"
+        } else if state.producers != other.producers {
+            "producers"
+        } else if state.groups != other.groups {
+            "groups"
+        } else {
+            "counters"
         };
         Err(format!("after entry {}, node {node} has other {part} than node {other_node}", last.unwrap_or_default()))
     }

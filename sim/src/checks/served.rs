@@ -1,4 +1,4 @@
-//! A client that knows the whole cluster gets an answer soon after a majority works. It must not keep waiting for a
+//! A client that knows the whole cluster gets a response soon after a majority works. It must not keep waiting for a
 //! node that no longer leads.
 //!
 //! This file does not depend on the simulation: [`Served::see`] gets the observed states and returns what is wrong.
@@ -6,7 +6,7 @@
 use crate::health::Health;
 use std::collections::BTreeMap;
 
-/// A call gets its answer within this time, counted while a majority is settled and all clients reach it.
+/// A call gets its response within this time, counted while a majority is settled and all clients reach it.
 pub const ANSWERED_MAX_NS: u64 = 3_000_000_000;
 
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub struct Served {
 }
 
 impl Served {
-    /// A client starts to wait (`Some`), or has its answer (`None`).
+    /// A client starts to wait (`Some`), or has its response (`None`).
     pub fn waits(&mut self, client: u32, since_ns: Option<u64>) {
         match since_ns {
             Some(since_ns) => _ = self.waiting.insert(client, since_ns),
@@ -46,9 +46,12 @@ impl Served {
         };
         self.settled = Some((term, since_ns));
         // All nodes of the majority must be reachable: the client may try any of them.
-        let reached =
-            nodes.map(|node| health.reached(node)).try_fold(since_ns, |since, reached| Some(since.max(reached?)));
-        let Some(reached) = reached else { return Ok(()) };
+        let mut reached = since_ns;
+        for node in nodes {
+            let Some(node_reached_ns) = health.reached(node) else { return Ok(()) };
+            reached = reached.max(node_reached_ns);
+        }
+
         let is_late = |began_ns: u64| began_ns.max(reached) + ANSWERED_MAX_NS <= now_ns;
         match self.waiting.iter().find(|(_, began_ns)| is_late(**began_ns)) {
             Some((client, began_ns)) => Err(format!(

@@ -1,4 +1,4 @@
-//! A leader whose disk finishes no write has a bounded number of records in memory, and transfers the leadership.
+//! A leader whose disk finishes no write has a bounded number of records in memory, and transfers leadership.
 //!
 //! This file does not depend on the simulation: [`StalledDisk::see`] gets the observed states and returns what is
 //! wrong.
@@ -8,7 +8,7 @@ use seedlog_raft::Observation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Another node leads after this time, if the other nodes are undisturbed. The leader needs up to 4 s to notice the
-/// stall, and perhaps a second attempt to transfer the leadership.
+/// stall, and perhaps a second attempt to transfer leadership.
 const LEFT_MAX_NS: u64 = 12_000_000_000;
 
 #[derive(Debug, Default)]
@@ -43,12 +43,19 @@ impl StalledDisk {
                     "leader {number} has {bytes} bytes of records in memory that are not on its disk, and the limit is {in_flight_bytes_max}"
                 ));
             }
+
             let waits = node.last.is_some_and(|last| last.index >= node.durable_end);
-            let Some(stalled_ns) = health.disk_stalled_since(*number).filter(|_| waits) else { continue };
-            if newest > Some(term) {
-                self.left += u64::from(node.is_transferring && self.counted.insert((*number, term)));
+            let Some(stalled_ns) = health.disk_stalled_since(*number) else { continue };
+            if !waits {
                 continue;
             }
+            if newest > Some(term) {
+                if node.is_transferring && self.counted.insert((*number, term)) {
+                    self.left += 1;
+                }
+                continue;
+            }
+
             let since_ns = before.get(number).copied().unwrap_or(now_ns).max(stalled_ns);
             self.waiting.insert(*number, since_ns);
             let others = nodes.keys().filter(|other| *other != number && nodes[*other].voters == node.voters);
@@ -64,7 +71,7 @@ impl StalledDisk {
         Ok(())
     }
 
-    /// How many leaders with a stalled disk have transferred the leadership, since the last call.
+    /// How many leaders with a stalled disk have transferred leadership, since the last call.
     pub fn take_left(&mut self) -> u64 {
         std::mem::take(&mut self.left)
     }
@@ -111,7 +118,9 @@ mod tests {
         let mut check = StalledDisk::default();
         let mut health = Health::default();
         health.stalled_disk(1, true, 0);
-        (2..4).for_each(|number| health.node(number, is_calm, 0));
+        for number in 2..4 {
+            health.node(number, is_calm, 0);
+        }
         let first = check.see(0, &health, &nodes, 3, 100);
         (first.and_then(|()| check.see(LEFT_MAX_NS, &health, &nodes, 3, 100)), check.take_left())
     }

@@ -1,8 +1,8 @@
 //! A leader applies an entry of its term only after it knows that a majority has made the entry durable: by its own
-//! sync, or by the answers of its peers. The leader's journal has these steps in their order, however short the time
+//! sync, or by the responses of its peers. The leader's journal has these steps in their order, however short the time
 //! between them. The check [`raft`](super::raft) looks at the disks instead, and only now and then.
 //!
-//! Each node takes only entries for durable that it has synced, also after a truncation of its log.
+//! A node considers an entry durable only if it has synced the entry, even after a truncation of its log.
 
 use seedlog_log::EntryId;
 use seedlog_raft::{Action, Observation, Step};
@@ -42,16 +42,16 @@ impl Steps {
         for Step { action, last, .. } in steps {
             match action {
                 Action::Sync => drop(life.durable.insert(me, *last)),
-                // Heartbeats and entries have streams of their own, so an older answer may come later.
+                // Heartbeats and entries have streams of their own, so an older response may come later.
                 Action::Replicate { peer } => {
                     let known = life.durable.entry(*peer).or_insert(*last);
                     *known = (*known).max(*last);
                 }
-                Action::Apply if !life.has_gap => life.applied(node, *last)?,
+                Action::Apply if !life.has_gap => life.check_applied(node, *last)?,
                 Action::Apply | Action::Write | Action::Commit => {}
             }
         }
-        life.believed(node)
+        life.check_durable(node)
     }
 
     /// The process ended, and its journal with it.
@@ -61,11 +61,13 @@ impl Steps {
 }
 
 impl Life {
-    fn believed(&self, node: &Observation) -> Result<(), String> {
+    fn check_durable(&self, node: &Observation) -> Result<(), String> {
         let Observation { node_id, durable_end, durable, last, .. } = *node;
         let synced = self.durable.get(&node_id);
         let is_synced = |id: EntryId| synced.is_some_and(|synced| synced.index >= id.index && synced.term >= id.term);
-        if durable_end > last.map_or(0, |last| last.index + 1) || !(self.has_gap || durable.is_none_or(is_synced)) {
+        let is_beyond_log = durable_end > last.map_or(0, |last| last.index + 1);
+        let is_beyond_sync = !self.has_gap && durable.is_some_and(|id| !is_synced(id));
+        if is_beyond_log || is_beyond_sync {
             return Err(format!(
                 "node {node_id:x} takes {durable_end} entries for durable; it has {last:?}, and has synced {synced:?}"
             ));
@@ -73,12 +75,13 @@ impl Life {
         Ok(())
     }
 
-    fn applied(&self, node: &Observation, last: EntryId) -> Result<(), String> {
+    fn check_applied(&self, node: &Observation, last: EntryId) -> Result<(), String> {
         // Only a leader knows what its peers have. An entry from before the newest membership was counted with the
         // voters of an earlier one.
         if node.leads != Some(last.term) || node.voters_since > Some(last) {
             return Ok(());
         }
+
         for voters in &node.voters {
             let count = voters.iter().filter(|voter| self.durable.get(voter) >= Some(&last)).count();
             if count * 2 <= voters.len() {

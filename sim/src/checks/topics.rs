@@ -6,8 +6,10 @@ use crate::history::{Violation, show};
 use std::collections::BTreeMap;
 
 pub fn check(histories: &Histories) -> Result<(), Violation> {
-    let checked = records(histories).and_then(|()| answers(histories)).and_then(|()| lists(histories));
-    checked.map_err(|what| Violation { check: "topics", what, at_ns: None })
+    let violation = |what| Violation { check: "topics", what, at_ns: None };
+    records(histories).map_err(violation)?;
+    responses(histories).map_err(violation)?;
+    lists(histories).map_err(violation)
 }
 
 fn records(histories: &Histories) -> Result<(), String> {
@@ -17,6 +19,7 @@ fn records(histories: &Histories) -> Result<(), String> {
             sent.entry(value).or_default().push(*place);
         }
     }
+
     for (place, history) in &histories.partitions {
         let copied = history.replicas.iter().flat_map(|replica| &replica.records);
         for (offset, value) in history.placed().chain(copied.map(|copied| (copied.offset, copied.value.as_slice()))) {
@@ -28,6 +31,7 @@ fn records(histories: &Histories) -> Result<(), String> {
             // A call that named only its topic may be in any partition, but only in one.
             allowed.retain(|allowed| allowed == place);
         }
+
         let deleted_ns = histories.deleted_ns(place.topic_id).unwrap_or(u64::MAX);
         if let Some((_, late)) = history.acked().find(|(_, produce)| produce.called_ns > deleted_ns) {
             return Err(format!("{place} took a call that client {} began after the deletion", late.client));
@@ -36,7 +40,7 @@ fn records(histories: &Histories) -> Result<(), String> {
     Ok(())
 }
 
-fn answers(histories: &Histories) -> Result<(), String> {
+fn responses(histories: &Histories) -> Result<(), String> {
     for Existence { client, topic_id, exists, called_ns, returned_ns } in &histories.existences {
         let Some(topic) = histories.topics.get(topic_id) else { continue };
         if *exists && topic.deleted_ns.is_some_and(|at_ns| at_ns < *called_ns) {
@@ -87,7 +91,11 @@ mod tests {
     #[test]
     fn canaries_a_record_in_another_partition_or_in_a_namesake() {
         let read = |places: &[Place], value| {
-            passes(|histories| places.iter().for_each(|place| histories[*place].reads.push(seen(1, value))))
+            passes(|histories| {
+                for place in places {
+                    histories[*place].reads.push(seen(1, value));
+                }
+            })
         };
         assert!(read(&[OLD], "late") && read(&[OLD], "named") && read(&[NEW.with(1)], "named"));
         assert!(!read(&[NEW.with(1)], "new") && !read(&[NEW], "old") && !read(&[NEW], "late"));

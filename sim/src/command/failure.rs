@@ -1,4 +1,5 @@
-//! Prints a failed run: the check, the time, the events that explain it, the faults, and the command that repeats the run.
+//! Prints a failed run: the check, the time, the events that explain it, the faults, and the command that repeats the
+//! run.
 
 use super::{commit, say};
 use crate::each::Broken;
@@ -18,9 +19,12 @@ pub fn print(report: &Report, plan: &Plan, again: &str) {
     if let Some(at) = first.at_s {
         say!("  at      {at:.6} simulated seconds");
     }
+
     for Section { title, lines } in &report.story {
         say!("\n  {title}:");
-        lines.iter().for_each(|line| say!("    {line}"));
+        for line in lines {
+            say!("    {line}");
+        }
     }
     print_faults(plan);
     say!();
@@ -35,13 +39,17 @@ pub fn print_broken(broken: &Broken, plan: &Plan, again: &str) {
     print_faults(plan);
     say!("\n  last lines on stderr:");
     let lines: Vec<&str> = broken.stderr.lines().collect();
-    lines[lines.len().saturating_sub(LAST_LINES)..].iter().for_each(|line| say!("    {line}"));
+    for line in &lines[lines.len().saturating_sub(LAST_LINES)..] {
+        say!("    {line}");
+    }
     say!();
 }
 
 fn print_faults(plan: &Plan) {
     say!("\n  faults, in a cluster of {}:", plan.nodes);
-    plan.faults.iter().for_each(|planned| say!("    {planned}"));
+    for planned in &plan.faults {
+        say!("    {planned}");
+    }
     if plan.faults.is_empty() {
         say!("    none");
     }
@@ -49,9 +57,14 @@ fn print_faults(plan: &Plan) {
         let points = plan.buggify.iter().map(|it| format!("{} {} of 1,000", it.point, it.per_mille));
         say!("\n  buggify points: {}", points.collect::<Vec<_>>().join(", "));
     }
+
     let Some(Mirroring { destination, crashes, .. }) = &plan.mirror else { return };
     say!("\n  faults of the destination, a cluster of {}:", destination.nodes);
-    destination.faults.iter().for_each(|planned| say!("    {planned}"));
+    for planned in &destination.faults {
+        say!("    {planned}");
+    }
     say!("\n  the mirror is killed:");
-    crashes.iter().for_each(|crash| say!("    at {} ms, for {} ms", crash.at_ms, crash.down_ms));
+    for crash in crashes {
+        say!("    at {} ms, for {} ms", crash.at_ms, crash.down_ms);
+    }
 }

@@ -37,6 +37,7 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
         programs.push(other);
         runs = "twice in this build and once in an unoptimised build";
     }
+
     let mut hashes: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let canary = canary.then(|| "--canary".to_owned());
     let extra: Vec<String> = size.arguments().into_iter().chain(canary).collect();
@@ -51,6 +52,7 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
         })
         .map_err(|error| error.to_string())?;
     }
+
     let mut same = true;
     for (seed, hashes) in &hashes {
         if hashes.iter().all(|hash| *hash == hashes[0] && !hash.starts_with("no report")) {

@@ -155,19 +155,31 @@ pub fn main() -> ExitCode {
 
 fn list() {
     say!("faults:");
-    Fault::kinds(NODES_MAX).for_each(|kind| say!("  {kind}"));
+    for kind in Fault::kinds(NODES_MAX) {
+        say!("  {kind}");
+    }
     say!("rare states that a sweep must see:");
     let is_point = |what: &str| POINTS.iter().any(|point| point.name == what);
     let rare_cells = rare(Some(NODES_MAX), false).chain(rarer(Some(NODES_MAX), false));
-    rare_cells.filter(|what| !is_point(what)).for_each(|what| say!("  {what}"));
+    for what in rare_cells.filter(|what| !is_point(what)) {
+        say!("  {what}");
+    }
     say!("buggify points (rare but legal behaviour of the product, switched on by some seeds):");
-    POINTS.iter().for_each(|point| say!("  {:<20} {}", point.name, point.what));
+    for point in POINTS {
+        say!("  {:<20} {}", point.name, point.what);
+    }
     say!("rare states with --mirror:");
-    rare(Some(NODES_MAX), true).filter(|what| what.starts_with("mirror")).for_each(|what| say!("  {what}"));
+    for what in rare(Some(NODES_MAX), true).filter(|what| what.starts_with("mirror")) {
+        say!("  {what}");
+    }
     say!("scenarios:");
-    scenarios().iter().for_each(|name| say!("  {name}"));
+    for name in scenarios() {
+        say!("  {name}");
+    }
     say!("checks:");
-    checks::ALL.iter().for_each(|(name, _)| say!("  {name}"));
+    for (name, _) in checks::ALL {
+        say!("  {name}");
+    }
     say!("  determinism (cargo sim meta)");
 }
 

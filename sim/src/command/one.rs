@@ -63,6 +63,7 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
         args.html.as_ref().map_or(Ok(()), |file| write(file, &timeline.html()))?;
         args.trace.as_ref().map_or(Ok(()), |file| write(file, &timeline.chrome_trace()))?;
     }
+
     let failed = !report.violations.is_empty();
     match args.output {
         Output::Json => say!("{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),

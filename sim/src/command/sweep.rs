@@ -72,6 +72,7 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
     if let Some(error) = trouble {
         return Err(error);
     }
+
     let uncovered = coverage::failure(&sums.fired, args.size, sums.done);
     let wall_s = started.elapsed().as_secs_f64();
     sums.core_s = wall_s * jobs as f64;

@@ -1,9 +1,10 @@
 //! The reference model: the topics, records and groups that the cluster must have, at each moment of a run.
 //!
 //! The model follows the committed entries. An entry takes effect when the first node applies it. From the nodes, the
-//! model takes only whether an entry was accepted, which the checks of the history judge. It computes the effect itself,
-//! and keeps every record in memory. So it needs no segments, checkpoints, relocation or repair, and shares none of their
-//! mistakes. Each response is compared with the model when it arrives, so a run fails at its first wrong response.
+//! model takes only whether an entry was accepted, which the checks of the history judge. It computes the effect
+//! itself, and keeps every record in memory. So it needs no segments, checkpoints, relocation or repair, and shares
+//! none of their mistakes. Each response is compared with the model when it arrives, so a run fails at its first wrong
+//! response.
 
 mod deadlines;
 mod groups;
@@ -118,9 +119,15 @@ impl Model {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
             Command::SetTopic { topic, change } => self.change_topic(&self.name_of(topic), &change),
             Command::DeleteTopic { topic } => self.delete_topic(topic),
-            Command::Trim(points) => points.into_iter().for_each(|(id, offset)| self.trim(id, offset, None)),
+            Command::Trim(points) => {
+                for (id, offset) in points {
+                    self.trim(id, offset, None);
+                }
+            }
             Command::ApplyRetention(points) => {
-                points.into_iter().try_for_each(|(id, offset, limits)| self.apply_retention(id, offset, limits))?;
+                for (id, offset, limits) in points {
+                    self.apply_retention(id, offset, limits)?;
+                }
             }
             Command::ContinueAt { partition, offset, .. } => self.continue_at(partition, offset),
             Command::Relocate(_) => self.relocate(outcome, entry.id.index),

@@ -45,7 +45,7 @@ impl Partition {
         self.records.range(self.start()..).map(|(_, committed)| committed).take_while(|_| !self.is_deleted)
     }
 
-    /// Checks a record that a client has read. Kafka's protocol has neither term nor append time, so they may be 0.
+    /// Checks a record that a client has read. The Kafka protocol has neither term nor append time, so they may be 0.
     ///
     /// # Errors
     /// The first difference.
@@ -61,6 +61,7 @@ impl Partition {
         if (&read.key, &read.headers, read.timestamp_ms) != (&record.key, &record.headers, record.timestamp_ms) {
             return Err("got the right value with another key, header or timestamp".to_owned());
         }
+
         let origin = |it: &Record| format!("term {} and append time {}", it.term, it.append_time_ms);
         if ![(0, 0), (record.term, record.append_time_ms)].contains(&(read.term, read.append_time_ms)) {
             return Err(format!("got the right value with {}, expected {}", origin(read), origin(record)));

@@ -130,6 +130,7 @@ impl Model {
         if let Some(ProducerSequence { id, epoch, sequence }) = append.batch.producer() {
             event += &format!(", with producer id {id}, epoch {epoch} and sequence {sequence}");
         }
+
         let mismatch =
             |but| Mismatch { check: "one truth", what: format!("entry {} {event}, but {but}", entry.id.index) };
         if partition.is_deleted || *outcome != (Outcome::Appended { first_offset, count: append.batch.count() }) {
@@ -201,7 +202,9 @@ impl Model {
     pub(super) fn relocate(&mut self, outcome: &Outcome, index: u64) {
         let Outcome::Relocated { partition, offsets } = outcome else { return };
         let partition = self.partitions.entry(*partition).or_default();
-        partition.records.range_mut(offsets.clone()).for_each(|(_, committed)| committed.stored_index = index);
+        for (_, committed) in partition.records.range_mut(offsets.clone()) {
+            committed.stored_index = index;
+        }
         self.events.push(format!("relocates offsets {offsets:?} of {}", partition.name));
     }
 
@@ -221,9 +224,10 @@ impl Model {
                 return Err(format!("the nodes have topic {name} as {found:?}, expected {:?}", expected.now()));
             }
         }
+
         for (id, partition) in &self.partitions {
             let found = topics.partition(*id).map(|it| it.first_offset..it.next_offset);
-            let expected = Some(partition.offsets.now()).filter(|_| !partition.is_deleted);
+            let expected = if partition.is_deleted { None } else { Some(partition.offsets.now()) };
             if found.as_ref() != expected {
                 return Err(format!("the nodes have {found:?} of {}, expected {expected:?}", partition.name));
             }

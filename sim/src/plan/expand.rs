@@ -40,25 +40,87 @@ pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
 /// The plan of one cluster, without a mirror.
 pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
     let nodes = nodes.unwrap_or_else(|| draw_nodes(seed));
-    let mut shape = keyed(seed, &["plan".into(), "shape".into()]);
+    let mut shape = stream(seed, &["shape"]);
     let mut trouble_ms = shape.random_range(8_000..20_000);
-    let mut quiet = 0.5;
-    let mut most = 4u64;
     if nodes > 1 {
-        // A cluster has more kinds of fault, and most of them cause an election. With fewer faults and more time, the
-        // cluster recovers in between, and the run reaches more states.
-        let mut rng = keyed(seed, &["plan".into(), "density".into()]);
-        quiet = rng.random_range(0.55..0.9);
-        most = 3;
+        // A cluster needs more time to recover between its faults.
         trouble_ms += 4_000;
     }
+
+    let has_large_batches = nodes > 1 && stream(seed, &["large batches"]).random_bool(0.25);
+    let mut limits = Limits::draw(seed);
+    let mut groups = stream(seed, &["workload", "groups"]);
+    let workload = draw_workload(seed, nodes, has_large_batches, &mut limits, &mut groups);
+
+    let mut faults = draw_faults(seed, nodes, trouble_ms);
+    if workload.cluster_producers > 0 {
+        faults.push(draw_leader_isolation(seed, trouble_ms));
+    }
+    let (mut previous_version, upgrades) = upgrade::draw(seed, nodes, trouble_ms);
+    faults.extend(upgrades);
+    let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
+
+    let mut config = draw_config(seed, nodes, &faults);
+    // The groups of the library's consumers must keep their offsets.
+    if workload.members + workload.patient_members == 0 && groups.random_bool(0.4) {
+        config.group_retention_ms = 2_000;
+    }
+
+    add_leader_faults(&mut faults, seed, nodes, trouble_ms, &workload);
+    faults.sort_by_key(|planned| planned.at_ms);
+
+    let mut last_power_seed = shape.random_bool(0.7).then(|| shape.random());
+    if nodes > 1 && stream(seed, &[SCATTERED]).random_bool(0.08) {
+        // Nothing restarts a node afterwards, because a node that starts brings all others together.
+        let at_ms = trouble_ms / 4;
+        faults.retain(|planned| planned.at_ms < at_ms && !matches!(planned.fault, Fault::Upgrade { .. }));
+        let fault = draw(SCATTERED, nodes, &mut fault_stream(seed, SCATTERED, 0));
+        faults.push(Planned { at_ms, node: Target::default(), fault });
+        last_power_seed = None;
+        previous_version = Vec::new();
+        to_next_version = false;
+    }
+    // Only a node without peers must cope with a flipped bit by itself.
+    let last_rot_seed = shape.random_bool(if nodes == 1 { 0.9 } else { 0.3 }).then(|| shape.random());
+
+    Plan {
+        seed,
+        nodes,
+        site: 0,
+        trouble_ms,
+        last_power_seed,
+        last_rot_seed,
+        config,
+        network: draw_network(seed, has_large_batches),
+        workload,
+        topics: topics::draw(seed),
+        limits,
+        faults,
+        previous_version,
+        to_next_version,
+        buggify: draw_buggify(seed, nodes, has_large_batches),
+        expect: Vec::new(),
+        failure: None,
+        mirror: None,
+    }
+}
+
+/// Chooses the kinds of fault that this seed has, and draws a few faults of each.
+fn draw_faults(seed: u64, nodes: u32, trouble_ms: u64) -> Vec<Planned> {
+    // A cluster has more kinds of fault, and most of them cause an election. With fewer faults, the cluster recovers in
+    // between, and the run reaches more states.
+    let mut density = stream(seed, &["density"]);
+    let skip_probability = if nodes > 1 { density.random_range(0.55..0.9) } else { 0.5 };
+    let per_kind_max: u64 = if nodes > 1 { 3 } else { 4 };
+
     let mut faults = Vec::new();
     for kind in Fault::kinds(nodes).filter(|kind| ![upgrade::KIND, SCATTERED].contains(kind)) {
-        let mut swarm = keyed(seed, &["plan".into(), "swarm".into(), kind.into()]);
-        if swarm.random_bool(quiet) {
+        let mut swarm = stream(seed, &["swarm", kind]);
+        if swarm.random_bool(skip_probability) {
             continue;
         }
-        for nth in 0..swarm.random_range(1..=most) {
+
+        for nth in 0..swarm.random_range(1..=per_kind_max) {
             let mut rng = fault_stream(seed, kind, nth);
             let at_ms = rng.random_range(500..trouble_ms);
             let fault = draw(kind, nodes, &mut rng);
@@ -68,27 +130,48 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
             faults.push(Planned { at_ms, node, fault });
         }
     }
-    let (cluster_producers, cluster_consumers) = draw_clients_of_the_cluster(seed, nodes);
-    if cluster_producers > 0 {
-        // Cuts off the leader for long enough to notice a client that keeps waiting for it.
-        let mut rng = keyed(seed, &["plan".into(), "fault".into(), "leader cut off".into()]);
-        let way = if rng.random_bool(0.5) { Way::Both } else { Way::Out };
-        let fault = Fault::Isolate { way, clients: false, for_ms: rng.random_range(8_000..12_000) };
-        faults.push(Planned { at_ms: rng.random_range(500..trouble_ms), node: Target::Leader, fault });
+    faults
+}
+
+/// Cuts off the leader for long enough to notice a client that keeps waiting for it.
+fn draw_leader_isolation(seed: u64, trouble_ms: u64) -> Planned {
+    let mut rng = stream(seed, &["fault", "leader cut off"]);
+    let way = if rng.random_bool(0.5) { Way::Both } else { Way::Out };
+    let fault = Fault::Isolate { way, clients: false, for_ms: rng.random_range(8_000..12_000) };
+    Planned { at_ms: rng.random_range(500..trouble_ms), node: Target::Leader, fault }
+}
+
+/// In some seeds, moves the leader's clock ahead or stalls its disk.
+fn add_leader_faults(faults: &mut Vec<Planned>, seed: u64, nodes: u32, trouble_ms: u64, workload: &Workload) {
+    let mut rng = stream(seed, &["fault", "leader's clock ahead"]);
+    if workload.retention_ms_mean > 0 && rng.random_bool(0.5) {
+        // The leader trims by retention, and the time of its clock must not matter.
+        let node = if nodes == 1 { Target::default() } else { Target::Leader };
+        let fault = Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(rng.random_range(1_000..5_000)) };
+        faults.push(Planned { at_ms: rng.random_range(500..trouble_ms), node, fault });
     }
-    let (mut previous_version, upgrades) = upgrade::draw(seed, nodes, trouble_ms);
-    faults.extend(upgrades);
+
+    let mut rng = stream(seed, &["fault", "leader's disk stalled"]);
+    if nodes > 1 && rng.random_bool(0.2) {
+        // The leader needs time to notice the stall and to transfer leadership, so no other fault begins meanwhile.
+        let at_ms = rng.random_range(3_000..trouble_ms - ALONE_MS);
+        faults.retain(|planned| !(at_ms..at_ms + ALONE_MS).contains(&planned.at_ms));
+        let fault = Fault::StalledDisk { for_ms: rng.random_range(ALONE_MS..2 * ALONE_MS) };
+        faults.push(Planned { at_ms, node: Target::Leader, fault });
+    }
+}
+
+fn draw_config(seed: u64, nodes: u32, faults: &[Planned]) -> Config {
     let rotates = faults.iter().any(|planned| matches!(planned.fault, Fault::RotateGossipKey { .. }));
-    let mut rng = keyed(seed, &["plan".into(), "gossip".into()]);
+    let mut rng = stream(seed, &["gossip"]);
     let gossip_encrypted = nodes > 1 && (rotates || rng.random_bool(0.5));
-    let mut rng = keyed(seed, &["plan".into(), "config".into()]);
+    let mut rng = stream(seed, &["config"]);
     // Small segments fill up while a leader is cut off.
     let fills_segments =
         |fault: &Fault| matches!(fault, Fault::Overtaken { .. } | Fault::Outvoted { restarts: true, .. });
     let has_small_segments = faults.iter().any(|planned| fills_segments(&planned.fault));
-    let mut to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
-    let mut limits = Limits::draw(seed);
-    let mut config = Config {
+
+    Config {
         segment_bytes_max: 1 << rng.random_range(12..=16).min(if has_small_segments { 13 } else { 16 }),
         index_rows_max: 1 << rng.random_range(3..=9),
         prewrite_bytes: if rng.random_bool(0.5) { 0 } else { 1 << rng.random_range(9..=14) },
@@ -101,16 +184,19 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         scrub_bytes_per_s: 1 << rng.random_range(20..=24),
         scrub_pause_ms: rng.random_range(200..=3_000),
         gossip_encrypted,
-        access_control: keyed(seed, &["plan".into(), "access".into()]).random_bool(0.3),
-        all_are_founders: keyed(seed, &["plan".into(), "founders".into()]).random_bool(0.25),
+        access_control: stream(seed, &["access"]).random_bool(0.3),
+        all_are_founders: stream(seed, &["founders"]).random_bool(0.25),
         ..Config::default()
-    };
-    let has_large_batches = nodes > 1 && keyed(seed, &["plan".into(), "large batches".into()]).random_bool(0.25);
-    let mut calls = keyed(seed, &["plan".into(), "network".into(), "calls".into()]);
-    let mut flipped = keyed(seed, &["plan".into(), "network".into(), "flipped bits".into()]);
-    let mut rng = keyed(seed, &["plan".into(), "network".into()]);
+    }
+}
+
+fn draw_network(seed: u64, has_large_batches: bool) -> Network {
+    let mut calls = stream(seed, &["network", "calls"]);
+    let mut flipped = stream(seed, &["network", "flipped bits"]);
+    let mut rng = stream(seed, &["network"]);
     let latency_ms_min = rng.random_range(1..=5);
-    let network = Network {
+
+    Network {
         latency_ms_min,
         latency_ms_max: latency_ms_min + rng.random_range(0..=20),
         bits_flipped_per_mille: if flipped.random_bool(0.5) { 0 } else { flipped.random_range(1..=20) },
@@ -119,16 +205,28 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         doubled_per_mille: if rng.random_bool(0.5) { 0 } else { rng.random_range(1..=50) },
         calls_late_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=1_000) },
         calls_doubled_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=200) },
-    };
-    let has_kafka = keyed(seed, &["plan".into(), "workload".into(), "kafka".into()]).random_bool(0.5);
-    let mut groups = keyed(seed, &["plan".into(), "workload".into(), "groups".into()]);
-    let mut backups = keyed(seed, &["plan".into(), "workload".into(), "backups".into()]);
-    let mut rng = keyed(seed, &["plan".into(), "workload".into()]);
+    }
+}
+
+/// Draws the clients, and removes the limit on groups if they cannot work with it. `groups` is the random stream for
+/// decisions about consumer groups.
+fn draw_workload(
+    seed: u64,
+    nodes: u32,
+    has_large_batches: bool,
+    limits: &mut Limits,
+    groups: &mut ChaCha12Rng,
+) -> Workload {
+    let has_kafka = stream(seed, &["workload", "kafka"]).random_bool(0.5);
+    let mut backups = stream(seed, &["workload", "backups"]);
+    let mut rng = stream(seed, &["workload"]);
+    let (cluster_producers, cluster_consumers) = draw_clients_of_the_cluster(seed, nodes);
+
     let mut workload = Workload {
         producers: rng.random_range(1..=4),
         consumers: rng.random_range(1..=2),
         late_tails: 1,
-        slow_tails: u32::from(keyed(seed, &["plan".into(), "workload".into(), "slow tails".into()]).random_bool(0.15)),
+        slow_tails: u32::from(stream(seed, &["workload", "slow tails"]).random_bool(0.15)),
         refused_writers: 0,
         trimming_writers: 0,
         record_bytes_max: 1 << rng.random_range(5..=12),
@@ -146,10 +244,10 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         retention_bytes: 0,
         backup_ms_mean: if backups.random_bool(0.7) { 0 } else { backups.random_range(300..=3_000) },
         cluster_producers,
-        resumers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "resumers".into()]).random_bool(0.3)),
-        callers: u32::from(keyed(seed, &["plan".into(), "workload".into(), "callers".into()]).random_bool(0.3)),
+        resumers: u32::from(stream(seed, &["workload", "resumers"]).random_bool(0.3)),
+        callers: u32::from(stream(seed, &["workload", "callers"]).random_bool(0.3)),
         cluster_consumers,
-        returning_consumer: keyed(seed, &["plan".into(), "workload".into(), "returning".into()]).random_bool(0.4),
+        returning_consumer: stream(seed, &["workload", "returning"]).random_bool(0.4),
         kafka_producers: has_kafka.into(),
         kafka_readers: has_kafka.into(),
         kafka_admin: has_kafka,
@@ -160,6 +258,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         short_sessions: if groups.random_bool(0.3) { 2 } else { 0 },
         kafka_operator: groups.random_bool(0.5) && !limits.exact_topics,
     };
+
     if workload.members + workload.patient_members > 0 {
         limits.groups = 0;
     }
@@ -168,85 +267,46 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         workload.kafka_admin = false;
         workload.short_sessions = 0;
     }
-    // The groups of the library's consumers must keep their offsets.
-    if workload.members + workload.patient_members == 0 && groups.random_bool(0.4) {
-        config.group_retention_ms = 2_000;
-    }
     if has_large_batches {
         workload.record_bytes_max = 4 << 10;
         workload.batch_records_max = 8;
         // A request carries one or two such batches, so a node that was down catches up slowly.
         workload.pause_ms_mean = workload.pause_ms_mean.max(400);
     }
-    let mut rng = keyed(seed, &["plan".into(), "fault".into(), "leader's clock ahead".into()]);
-    if workload.retention_ms_mean > 0 && rng.random_bool(0.5) {
-        // The leader trims by retention, and the time of its clock must not matter.
-        let node = if nodes == 1 { Target::default() } else { Target::Leader };
-        let fault = Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(rng.random_range(1_000..5_000)) };
-        faults.push(Planned { at_ms: rng.random_range(500..trouble_ms), node, fault });
-    }
-    let mut rng = keyed(seed, &["plan".into(), "fault".into(), "leader's disk stalled".into()]);
-    if nodes > 1 && rng.random_bool(0.2) {
-        // The leader needs time to notice the stall and to transfer the leadership, so no other fault begins meanwhile.
-        let at_ms = rng.random_range(3_000..trouble_ms - ALONE_MS);
-        faults.retain(|planned| !(at_ms..at_ms + ALONE_MS).contains(&planned.at_ms));
-        let fault = Fault::StalledDisk { for_ms: rng.random_range(ALONE_MS..2 * ALONE_MS) };
-        faults.push(Planned { at_ms, node: Target::Leader, fault });
-    }
+    workload
+}
+
+fn draw_buggify(seed: u64, nodes: u32, has_large_batches: bool) -> Vec<Buggified> {
     let mut buggify = buggify::draw(seed, nodes);
     if has_large_batches {
         // One request then has entries from the disk and from memory, and must not become too large.
         buggify.retain(|it| it.point != "tail_forgotten");
         buggify.push(Buggified { point: "tail_forgotten".to_owned(), per_mille: 500 });
     }
-    if keyed(seed, &["plan".into(), "small pieces".into()]).random_bool(0.5) {
+    if stream(seed, &["small pieces"]).random_bool(0.5) {
         // A run sends few checkpoints, so a rare point would seldom meet one.
         buggify.retain(|it| it.point != "small_pieces");
         buggify.push(Buggified { point: "small_pieces".to_owned(), per_mille: 1_000 });
     }
-    faults.sort_by_key(|planned| planned.at_ms);
-    let mut last_power_seed = shape.random_bool(0.7).then(|| shape.random());
-    if nodes > 1 && keyed(seed, &["plan".into(), SCATTERED.into()]).random_bool(0.08) {
-        // Nothing restarts a node afterwards, because a node that starts brings all others together.
-        let at_ms = trouble_ms / 4;
-        faults.retain(|planned| planned.at_ms < at_ms && !matches!(planned.fault, Fault::Upgrade { .. }));
-        let fault = draw(SCATTERED, nodes, &mut fault_stream(seed, SCATTERED, 0));
-        faults.push(Planned { at_ms, node: Target::default(), fault });
-        last_power_seed = None;
-        previous_version = Vec::new();
-        to_next_version = false;
-    }
-    // Only a node without peers must cope with a flipped bit by itself.
-    let last_rot_seed = shape.random_bool(if nodes == 1 { 0.9 } else { 0.3 }).then(|| shape.random());
-    Plan {
-        seed,
-        nodes,
-        site: 0,
-        trouble_ms,
-        last_power_seed,
-        last_rot_seed,
-        config,
-        network,
-        workload,
-        topics: topics::draw(seed),
-        limits,
-        faults,
-        previous_version,
-        to_next_version,
-        buggify,
-        expect: Vec::new(),
-        failure: None,
-        mirror: None,
-    }
+    buggify
 }
 
 /// The numbers of producers and consumers that know the whole cluster; none if the cluster has one node.
 fn draw_clients_of_the_cluster(seed: u64, nodes: u32) -> (u32, u32) {
-    let mut rng = keyed(seed, &["plan".into(), "clients of the cluster".into()]);
+    let mut rng = stream(seed, &["clients of the cluster"]);
     if nodes == 1 || rng.random_bool(0.6) {
         return (0, 0);
     }
     (rng.random_range(1..=2), rng.random_range(1..=2))
+}
+
+/// The random stream of the decision with these names.
+fn stream(seed: u64, names: &[&str]) -> ChaCha12Rng {
+    let mut key = vec!["plan".into()];
+    for &name in names {
+        key.push(name.into());
+    }
+    keyed(seed, &key)
 }
 
 /// The random stream of the `nth` fault of a kind.
@@ -255,14 +315,15 @@ fn fault_stream(seed: u64, kind: &str, nth: u64) -> ChaCha12Rng {
 }
 
 fn draw_nodes(seed: u64) -> u32 {
-    let total = NODES.iter().map(|(_, weight)| weight).sum();
-    let mut left = keyed(seed, &["plan".into(), "nodes".into()]).random_range(0..total);
-    let chosen = NODES.iter().find(|(_, weight)| {
-        let chosen = left < *weight;
-        left = left.saturating_sub(*weight);
-        chosen
-    });
-    chosen.map_or(1, |(nodes, _)| *nodes)
+    let total: u32 = NODES.iter().map(|(_, weight)| weight).sum();
+    let mut left = stream(seed, &["nodes"]).random_range(0..total);
+    for (nodes, weight) in NODES {
+        if left < weight {
+            return nodes;
+        }
+        left -= weight;
+    }
+    unreachable!("the draw is less than the sum of the weights")
 }
 
 /// Draws the leader more often than chance would: most bugs are near the leader.

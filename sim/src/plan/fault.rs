@@ -128,7 +128,7 @@ pub enum Fault {
         #[serde(default)]
         power_seed: Option<u64>,
     },
-    /// The disk finishes no write for many seconds. Reads go on.
+    /// The disk finishes no write for many seconds. Reads continue.
     StalledDisk {
         for_ms: u64,
     },
@@ -153,7 +153,7 @@ pub enum Fault {
     CutClients {
         for_ms: u64,
     },
-    /// Requests reach the nodes, but no answer reaches a client. Meanwhile a producer fills its window of unanswered
+    /// Requests reach the nodes, but no response reaches a client. Meanwhile a producer fills its window of unanswered
     /// batches, and later it sends all of them again.
     LostAnswers {
         for_ms: u64,
@@ -209,7 +209,7 @@ pub enum Fault {
         latency_ms_max: u64,
         for_ms: u64,
     },
-    /// The key of gossip is replaced in three steps. In each step, the nodes get their new key files one after the other,
+    /// The gossip key is replaced in three steps. In each step, the nodes get their new key files one after the other,
     /// every `step_ms`. This happens only in clusters with encrypted gossip.
     RotateGossipKey {
         step_ms: u64,
@@ -308,7 +308,7 @@ pub enum Fault {
         to: u32,
     },
     /// The process is killed, or the machine loses power, at a [`Point`] of the code. The first `skip` occurrences of
-    /// the point pass, and the fault expires after `within_ms`. For an answer, `inside` means `before`.
+    /// the point pass, and the fault expires after `within_ms`. For a response, `inside` means `before`.
     CrashAtPoint {
         point: Point,
         skip: u64,

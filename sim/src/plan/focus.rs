@@ -1,5 +1,5 @@
 //! Focused plans: a few faults one after the other, and no others. An ordinary plan has dozens of faults at once. So it
-//! seldom gives a fault with several steps the sound cluster that the fault needs, and never gives the checks of a
+//! seldom gives a fault with several steps the healthy cluster that the fault needs, and never gives the checks of a
 //! bound many undisturbed seconds.
 //!
 //! The focuses take turns, so that any 25 seeds in a row have all of them.
@@ -39,7 +39,9 @@ impl Plan {
     pub(super) fn sometimes_focused(mut self) -> Plan {
         let Some(nth) = (self.seed % 5).checked_sub(3) else { return self };
         let all = if self.nodes == 1 { &OF_A_NODE[..] } else { &OF_A_CLUSTER };
-        let focus = all[((self.seed / 5 * 2 + nth) % all.len() as u64) as usize];
+        let turn = self.seed / 5 * 2 + nth;
+        let focus = all[(turn % all.len() as u64) as usize];
+
         self.faults.clear();
         self.limits = Default::default();
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
@@ -74,7 +76,7 @@ impl Plan {
         Target::Node(rng.random_range(1..=self.nodes))
     }
 
-    /// Prepares a plan that shows whether writes go on within a bound.
+    /// Prepares a plan that shows whether writes continue within a bound.
     fn calm(&mut self, refused_writers: u32) {
         self.workload =
             Workload { record_bytes_max: 32, batch_records_max: 1, pause_ms_mean: 400, ..Workload::default() };
@@ -112,11 +114,13 @@ fn full_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.then(Target::Leader, FULL, LONG_MS + 500);
 }
 
-/// The first node leads. The node that restarts at the end knows only the new key of gossip.
+/// The first node leads. The node that restarts at the end knows only the new gossip key.
 fn full_followers(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.calm(rng.random_range(0..=1));
     plan.config.gossip_encrypted = true;
-    (2..=plan.nodes).for_each(|number| plan.then(Target::Node(number), FULL, 0));
+    for number in 2..=plan.nodes {
+        plan.then(Target::Node(number), FULL, 0);
+    }
     plan.then(Target::Leader, Fault::RotateGossipKey { step_ms: rng.random_range(300..=1_000) }, LONG_MS);
     plan.then(plan.any_node(rng), Fault::ProcessCrash { down_ms: 1 }, 500);
 }
@@ -129,12 +133,14 @@ fn lost_entries(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     for what in [None, Some(Damage::Cut)] {
         plan.then(Target::Leader, Fault::LostWrites { for_ms: 1_500, down_ms, seed, what }, 2_500);
     }
+
     for number in 1..=plan.nodes {
         let point = Point::MarkerRename;
         let power_seed = Some(rng.random());
         let loss = Fault::CrashAtPoint { point, skip: 0, at: At::Before, power_seed, within_ms: 1_500, down_ms };
         plan.then(Target::Node(number), loss, 0);
     }
+
     let hidden_ms = rng.random_range(300..600);
     let again_ms = Some(rng.random_range(500..1_000));
     plan.then(Target::Leader, Fault::LostEnd { hidden_ms, away_ms: 4_500, down_ms, again_ms, seed }, 8_000);
@@ -166,7 +172,7 @@ fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
     }
 }
 
-/// Retention trims all the time. A follower misses a change of the membership, and gets it only with a snapshot. Later
+/// Retention trims all the time. A follower misses a membership change, and gets it only with a snapshot. Later
 /// a node loses its first segment.
 fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
@@ -249,6 +255,7 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
         plan.then(Target::Node(2), crash, 1_710);
         plan.then(Target::Node(2), cut_off(3_300), 3_300);
     }
+
     for _ in 0..3 {
         let point = Point::StartRename;
         let power_seed = Some(rng.random());

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
     pub producer_bytes: usize,
-    /// With `producer_bytes`: a producer may be forgotten after this counted time. With 0, also between two of its batches.
+    /// With `producer_bytes`: a producer may be forgotten after this counted time. With 0, also between two of its
+    /// batches.
     pub producer_idle_ms: u64,
     /// A client fills the limits of the groups again and again. The plan must have no other clients with groups.
     pub groups: usize,

@@ -45,8 +45,8 @@ pub struct Plan {
     /// If set: at the very end one synced bit flips. The node must repair it from a peer, refuse to start, or at least
     /// serve no wrong record.
     pub last_rot_seed: Option<u64>,
-    /// What must happen in a scenario, in this order; otherwise the scenario no longer tests its situation. Each entry is
-    /// a counted cell, optionally followed by `on node 3`, or part of an event's text.
+    /// What must happen in a scenario, in this order; otherwise the scenario no longer tests its situation. Each entry
+    /// is a counted cell, optionally followed by `on node 3`, or part of an event's text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expect: Vec<String>,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
@@ -64,7 +64,8 @@ pub struct Plan {
     /// The numbers of the nodes that start as the last release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,
-    /// The upgrades lead from the current version to the next one, and not from the last release to the current version.
+    /// The upgrades lead from the current version to the next one, and not from the last release to the current
+    /// version.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to_next_version: bool,
     /// Which `buggify!` points are on.
@@ -170,28 +171,28 @@ pub struct Workload {
     pub cluster_producers: u32,
     /// Clients of the cluster with several tasks, each of which waits for its record.
     pub callers: u32,
-    /// Clients that stop in the middle and begin anew with the same producer id.
+    /// Clients that stop in the middle and start over with the same producer id.
     pub resumers: u32,
     /// Clients that find a node by themselves and follow the tail.
     pub cluster_consumers: u32,
     /// Whether such a client begins at offset 0 when the faults end.
     pub returning_consumer: bool,
-    /// Idempotent producers that speak Kafka's protocol.
+    /// Idempotent producers that speak the Kafka protocol.
     pub kafka_producers: u32,
-    /// Readers that speak Kafka's protocol.
+    /// Readers that speak the Kafka protocol.
     pub kafka_readers: u32,
-    /// Whether a client changes settings and offsets in Kafka's protocol, and another fetches by topic id.
+    /// Whether a client changes settings and offsets in the Kafka protocol, and another fetches by topic id.
     pub kafka_admin: bool,
     /// Members of a consumer group that stall, die, are paused and return.
     pub members: u32,
     /// Members of another group that never exceed a timeout.
     pub patient_members: u32,
-    /// Clients that are each the only member of a group, speak Kafka's protocol, and send commits that are too late.
+    /// Clients that are each the only member of a group, speak the Kafka protocol, and send commits that are too late.
     pub kafka_members: u32,
-    /// Consumers that fetch many partitions with one of Kafka's requests.
+    /// Consumers that fetch many partitions with one Kafka request.
     pub kafka_consumers: u32,
     /// Members of a group whose sessions last about a second.
     pub short_sessions: u32,
-    /// Whether a client creates, uses and deletes a topic and groups with Kafka's admin requests.
+    /// Whether a client creates, uses and deletes a topic and groups with Kafka admin requests.
     pub kafka_operator: bool,
 }

@@ -26,20 +26,20 @@ pub enum Point {
     StoreCut,
     /// The removal of a segment that was trimmed or discarded.
     StoreRemoval,
-    /// The answer that acknowledges records to a client.
+    /// The response that acknowledges records to a client.
     ProduceAck,
-    /// The answer that acknowledges entries to the leader.
+    /// The response that acknowledges entries to the leader.
     AppendAck,
-    /// The answer that gives a vote to a candidate.
+    /// The response that gives a vote to a candidate.
     VoteAck,
-    /// The leader's answer to a node that forwarded a client's request.
+    /// The leader's response to a node that forwarded a client's request.
     ForwardAck,
 }
 
 /// Where the simulation triggers a point.
 pub enum Where {
     Disk(disk::Place),
-    /// The answers to these methods.
+    /// The responses to these methods.
     Answer(&'static [&'static str]),
 }
 

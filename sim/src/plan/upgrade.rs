@@ -13,6 +13,7 @@ pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64) -> (Vec<u32>, Vec<Pla
     if nodes == 1 || rng.random_bool(0.7) {
         return (Vec::new(), Vec::new());
     }
+
     let all: Vec<u32> = (1..=nodes).collect();
     let mut left = all.clone();
     let mut at_ms = rng.random_range(500..trouble_ms / 2);

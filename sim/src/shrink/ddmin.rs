@@ -12,6 +12,7 @@ pub fn ddmin<T: Clone, E>(
     if all.is_empty() || first_failing(&[Vec::new()])?.is_some() {
         return Ok(Vec::new());
     }
+
     let mut parts = 2;
     while all.len() > 1 {
         let ranges: Vec<_> = (0..parts).map(|nth| nth * all.len() / parts..(nth + 1) * all.len() / parts).collect();

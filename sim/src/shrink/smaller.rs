@@ -124,10 +124,13 @@ fn clients(plan: &Plan) -> Vec<Plan> {
             &mut workload.short_sessions,
         ]
     }
+
     let now = counts(&mut plan.workload.clone()).map(|count| *count);
     let with = |wanted: [u32; 20]| {
         let mut plan = plan.clone();
-        counts(&mut plan.workload).into_iter().zip(wanted).for_each(|(count, wanted)| *count = wanted);
+        for (count, wanted) in counts(&mut plan.workload).into_iter().zip(wanted) {
+            *count = wanted;
+        }
         plan
     };
     let there: Vec<usize> = (0..now.len()).filter(|kind| now[*kind] > 0).collect();
@@ -180,7 +183,9 @@ fn time(plan: &Plan) -> Vec<Plan> {
     };
     let sooner = |by_ms: u64| {
         let mut plan = plan.clone();
-        plan.faults.iter_mut().for_each(|planned| planned.at_ms -= by_ms);
+        for planned in &mut plan.faults {
+            planned.at_ms -= by_ms;
+        }
         plan.trouble_ms -= by_ms;
         plan
     };

@@ -62,6 +62,7 @@ fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
         if named.group.is_some() {
             return named.group == subject.group;
         }
+
         let Some(place) = named.place.as_deref() else {
             return kind == Kind::Storage
                 && named.entries.is_some_and(|range| entries.iter().any(|it| range.contains(it)));
@@ -69,6 +70,7 @@ fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
         if Some(place) != subject.place.as_deref() {
             return kind == Kind::Commit && Some(place) == topic;
         }
+
         let Some((offset, offsets)) = offset.zip(named.offsets) else { return kind == Kind::Commit };
         if offsets.contains(&offset) && !event.text.contains(" trims ") {
             entries.extend(named.entries.map(|entries| entries.start));
@@ -128,7 +130,9 @@ mod tests {
     /// The first section of the story, without the times.
     fn told(what: &str, events: &[&str]) -> Vec<String> {
         let mut trace = Trace::new(false);
-        events.iter().for_each(|text| trace.event(0, (*text).to_owned()));
+        for text in events {
+            trace.event(0, (*text).to_owned());
+        }
         trace.event(2, "node 2 restarts".to_owned());
         let violation = Violation { check: "any", what: what.to_owned(), at_ns: Some(1) };
         let sections = tell(&trace, &violation, |id| (id == 0xabc).then_some(2));

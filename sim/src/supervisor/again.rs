@@ -63,11 +63,11 @@ impl Supervisor {
         }
         if full {
             self.world.fired("flaky_space");
+            self.fill_up(space.at, space.free_bytes);
+        } else {
+            disk.set_space_bytes(None);
         }
-        match full {
-            true => self.fill_up(space.at, space.free_bytes),
-            false => disk.set_space_bytes(None),
-        }
+
         let next_ns = now_ns() + space.rng.random_range(5_000_000..500_000_000);
         self.at(next_ns, Action::FlipSpace(Box::new(space), !full));
     }
@@ -97,10 +97,13 @@ impl Supervisor {
             self.world.event(format!("node {number} has {broken} connections broken"));
             self.world.fired("broken_connections");
         }
+
         // The nodes must connect again, so their links count as disturbed.
         let now_ns = now_ns();
         let mut world = self.world.lock();
-        others.iter().for_each(|(other, _)| world.health.link(number, *other, false, now_ns));
+        for (other, _) in &others {
+            world.health.link(number, *other, false, now_ns);
+        }
         if other.is_none() {
             world.health.reach(number, false, now_ns);
         }

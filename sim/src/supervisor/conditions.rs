@@ -11,7 +11,9 @@ impl Supervisor {
         for node in &self.nodes {
             let subject = Subject::Node(node.machine.number);
             let mut hold = |kind, text| _ = now.insert(Condition { subject, kind, text });
-            states(node).into_iter().for_each(|(kind, text)| hold(kind, text));
+            for (kind, text) in states(node) {
+                hold(kind, text);
+            }
             let cut = self.cut_from(node);
             if !cut.is_empty() {
                 hold("cut", cut);
@@ -36,6 +38,7 @@ impl Supervisor {
                 (false, false) => {}
             }
         }
+
         let is_cut = |client: &_| self.links.is_cut((*client, here)) || self.links.is_cut((here, *client));
         if self.clients.iter().any(is_cut) {
             cut.push("clients".to_owned());

@@ -26,7 +26,9 @@ impl Supervisor {
     pub(super) fn damage(
         &mut self,
         at: usize,
-        (what, stores, seed): (Damage, u32, u64),
+        what: Damage,
+        stores: u32,
+        seed: u64,
         down_ms: Option<u64>,
         kind: &'static str,
     ) {
@@ -37,12 +39,14 @@ impl Supervisor {
             self.crash(at, None);
             self.after_ms(down_ms, Action::Restart { at });
         }
+
         let mut rng = keyed(seed, &["damage".into()]);
         let mut settled = self.settled(at);
         for _ in 0..stores {
             if settled.is_empty() {
                 break;
             }
+
             let Settled { mut store, .. } = settled.swap_remove(rng.random_range(0..settled.len()));
             // The next start reads the whole index. A running node would be killed when it touches the sector.
             if what == Damage::Unreadable && down_ms.is_some() && rng.random_bool(0.25) {
@@ -51,11 +55,13 @@ impl Supervisor {
                 store.set_extension("state");
                 self.world.fired("state_damaged");
             }
+
             // The disk counts flipped bits and unreadable sectors itself.
             if self.lose(at, &store, what, &mut rng) && !matches!(what, Damage::Rot | Damage::Unreadable) {
                 self.world.fired(kind);
             }
         }
+
         if self.damaged == Some(at) {
             self.after_ms(SEE_SOUND_MS, Action::SeeSound { at, was_sound: false });
         }
@@ -81,8 +87,8 @@ impl Supervisor {
     /// problem.
     pub(super) fn see_sound(&mut self, at: usize, was_sound: bool) {
         let node = &self.nodes[at];
-        let is_sound = || report(&node.machine.disk).is_some_and(|report| !report.damaged);
-        let is_sound = node.ready && !node.tail_lost && is_sound();
+        let has_no_damage = || report(&node.machine.disk).is_some_and(|report| !report.damaged);
+        let is_sound = node.ready && !node.tail_lost && has_no_damage();
         if is_sound && was_sound {
             let number = node.machine.number;
             self.world.event(format!("node {number} has repaired its log"));
@@ -98,7 +104,7 @@ impl Supervisor {
         if let Some(entries) = agent.and_then(|agent| agent.node().monitor().repaired()) {
             self.world.fired("repaired");
             let excused = self.nodes[at].is_excused();
-            self.needed(at, excused, entries as u64);
+            self.check_repair_was_needed(at, excused, entries as u64);
         }
     }
 
@@ -110,25 +116,24 @@ impl Supervisor {
             let is_lost = agent.node().monitor().is_tail_lost();
             let was_lost = std::mem::replace(&mut self.nodes[at].tail_lost, is_lost);
             if is_lost != was_lost {
-                self.world.event(format!(
-                    "node {number} has {} the tail of its log",
-                    if is_lost { "lost" } else { "recovered" }
-                ));
+                let change = if is_lost { "lost" } else { "recovered" };
+                self.world.event(format!("node {number} has {change} the tail of its log"));
                 self.world.fired(if is_lost { "tail_lost" } else { "tail_recovered" });
             }
+
             let repairs = agent.node().monitor().live_repairs();
             let before = std::mem::replace(&mut self.nodes[at].repairs, repairs);
             if repairs.segments > before.segments {
                 self.world.fired("live_repaired");
                 // A failed read counts as damage.
                 let excused = self.nodes[at].disk_errors() > 0;
-                self.needed(at, excused, repairs.entries - before.entries);
+                self.check_repair_was_needed(at, excused, repairs.entries - before.entries);
             }
         }
     }
 
     /// A node must not repair entries that its disk kept. Otherwise its peers would hide a missing sync.
-    fn needed(&self, at: usize, excused: bool, entries: u64) {
+    fn check_repair_was_needed(&self, at: usize, excused: bool, entries: u64) {
         let had_damage = self.damaged == Some(at) || self.rotten == Some(at);
         if !had_damage && !excused {
             let number = self.nodes[at].machine.number;
@@ -151,6 +156,7 @@ fn settled_stores(disk: &SimDisk) -> Vec<Settled> {
     let first_index = |path: &Path| path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
     let stores = disk.paths().into_iter().filter(|path| is_store(path, dir));
     let stores: Vec<(u64, PathBuf)> = stores.filter_map(|path| Some((first_index(&path)?, path))).collect();
+
     let next = report.committed.map_or(0, |index| index + 1);
     let closed = stores.windows(2).filter(|pair| pair[1].0 <= next);
     closed.map(|pair| Settled { entries: pair[0].0..pair[1].0, store: pair[0].1.clone() }).collect()
@@ -166,6 +172,7 @@ fn damage(disk: &SimDisk, store: &Path, what: Damage, rng: &mut ChaCha12Rng) -> 
     if bytes.is_empty() {
         return false;
     }
+
     match what {
         Damage::Rot => disk.rot(store, rng.random()).is_some(),
         Damage::Unreadable => disk.break_sector(store, rng.random_range(0..bytes.len() as u64)),

@@ -32,7 +32,9 @@ pub(super) struct Slow {
 
 impl Slow {
     fn set(&self, by: Duration) {
-        self.addresses.iter().for_each(|(from, to)| sim::set_slow_link(*from, *to, by));
+        for (from, to) in &self.addresses {
+            sim::set_slow_link(*from, *to, by);
+        }
     }
 }
 
@@ -49,10 +51,12 @@ impl Supervisor {
         let at = self.resolve(target);
         let number = at + 1;
         let kind = fault.kind();
-        self.world.event(match fault.has_target() && self.nodes.len() > 1 {
-            true => format!("fault on node {number}: {fault:?}"),
-            false => format!("fault {fault:?}"),
-        });
+        if fault.has_target() && self.nodes.len() > 1 {
+            self.world.event(format!("fault on node {number}: {fault:?}"));
+        } else {
+            self.world.event(format!("fault {fault:?}"));
+        }
+
         let node = &mut self.nodes[at];
         match fault {
             Fault::ProcessCrash { down_ms } if node.machine.is_up() => {
@@ -112,13 +116,7 @@ impl Supervisor {
                     return;
                 }
                 self.world.fired(kind);
-                // The trim goes to the leader; followers get it from there.
-                let leader = self.world.leader().map_or(at, |(leader, _)| leader as usize - 1);
-                let asked = self.nodes[leader].machine.id;
-                for place in self.world.living() {
-                    let end = self.world.lock().history[place].acked_next_offset();
-                    drop(tokio::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
-                }
+                self.trim_all_partitions(at);
                 let node = &mut self.nodes[at];
                 node.armed = Some(Armed { power_seed, down_ms, counts_as: "crash_at_disk_op" });
                 node.machine.disk.arm_crash(after_ops, disk::CrashAt::Inside);
@@ -215,7 +213,8 @@ impl Supervisor {
             Fault::Wipe { down_ms } => self.wipe(at, down_ms),
             Fault::Leave { down_ms } => self.leave(at, down_ms),
             Fault::Damage { what, stores, seed, down_ms, live } => {
-                self.damage(at, (what, stores, seed), (!live).then_some(down_ms), kind);
+                let down_ms = if live { None } else { Some(down_ms) };
+                self.damage(at, what, stores, seed, down_ms, kind);
             }
             Fault::NewAddress { down_ms } => {
                 self.world.fired(kind);
@@ -238,8 +237,7 @@ impl Supervisor {
                 self.world.fired(kind);
                 node.failing += 1;
                 let what = what.into();
-                let every = u64::MAX;
-                node.inject(what, Some(path.clone()), 0, every);
+                node.inject(what, Some(path.clone()), 0, u64::MAX);
                 self.after_ms(for_ms, Action::EndDiskErrors { at, what, path });
             }
             Fault::FlakySpace { for_ms, free_bytes } => self.flaky_space(at, free_bytes, for_ms),
@@ -265,34 +263,53 @@ impl Supervisor {
                 self.after_ms(down_ms, Action::Restart { at });
             }
             Fault::Replace { down_ms, for_ms } => self.replace(at, down_ms, for_ms),
-            Fault::LeaderTransfer { to } => {
-                let asked = self.world.agent(number as u32);
-                let (Some(agent), Some(node_id)) = (asked, self.world.id_of(to)) else { return };
-                let Some(handle) = Handle::current().get_node(node.machine.id) else { return };
-                self.world.fired(kind);
-                let lives = self.nodes[to as usize - 1].machine.lives();
-                let life = lives.load(Ordering::Relaxed);
-                let was_down = self.world.agent(to).is_none();
-                let world = self.world.clone();
-                let under_way = self.transfers.clone();
-                // The transfer may fail or come too late; the checks must hold in both cases.
-                drop(handle.spawn(async move {
-                    let transferred = agent.node().membership().transfer_leader(Some(node_id)).await;
-                    if was_down && lives.load(Ordering::Relaxed) == life {
-                        world.fired("transfer_to_a_dead_node");
-                        see_refused(&world, to, &transferred);
-                    }
-                    drop(under_way);
-                }));
-            }
+            Fault::LeaderTransfer { to } => self.transfer_leader(at, to, kind),
         }
+    }
+
+    /// Starts a trim of all acknowledged records. Asks node `at` if there is no leader.
+    fn trim_all_partitions(&self, at: usize) {
+        // The trim goes to the leader; followers get it from there.
+        let leader = self.world.leader().map_or(at, |(leader, _)| leader as usize - 1);
+        let asked = self.nodes[leader].machine.id;
+        for place in self.world.living() {
+            let end = self.world.lock().history[place].acked_next_offset();
+            drop(tokio::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
+        }
+    }
+
+    fn transfer_leader(&self, at: usize, to: u32, kind: &str) {
+        let machine = &self.nodes[at].machine;
+        let Some(agent) = self.world.agent(machine.number) else { return };
+        let Some(node_id) = self.world.id_of(to) else { return };
+        let Some(handle) = Handle::current().get_node(machine.id) else { return };
+        self.world.fired(kind);
+
+        let lives = self.nodes[to as usize - 1].machine.lives();
+        let life = lives.load(Ordering::Relaxed);
+        let was_down = self.world.agent(to).is_none();
+        let world = self.world.clone();
+        let under_way = self.transfers.clone();
+        // The transfer may fail or come too late; the checks must hold in both cases.
+        drop(handle.spawn(async move {
+            let transferred = agent.node().membership().transfer_leader(Some(node_id)).await;
+            if was_down && lives.load(Ordering::Relaxed) == life {
+                world.fired("transfer_to_a_dead_node");
+                see_refused(&world, to, &transferred);
+            }
+            drop(under_way);
+        }));
     }
 
     /// Asks the agent to stop; it restarts after `down_ms`. Returns false if there is no agent to ask.
     pub(super) fn ask_to_stop(&mut self, at: usize, down_ms: u64) -> bool {
         let node = &mut self.nodes[at];
-        let (Some(agent), None) = (self.world.agent(node.machine.number), node.stopping) else { return false };
+        if node.stopping.is_some() {
+            return false;
+        }
+        let Some(agent) = self.world.agent(node.machine.number) else { return false };
         let Some(handle) = Handle::current().get_node(node.machine.id) else { return false };
+
         node.stopping = Some(down_ms);
         let life = node.machine.life();
         drop(handle.spawn(async move { agent.shutdown().await }));
@@ -329,11 +346,15 @@ impl Supervisor {
         let this = &self.nodes[at].machine;
         let there = self.machines().find(|machine| machine.number == other && machine.number != this.number);
         let Some(there) = there else { return };
-        let this = (this.id, this.ip());
-        let there = (there.id, there.ip());
-        let links = directed(vec![(this.0, there.0)], way);
-        let addresses = if way == Way::In { vec![(there.1, this.1)] } else { vec![(this.1, there.1)] };
-        let addresses = [addresses, if way == Way::Both { vec![(there.1, this.1)] } else { vec![] }].concat();
+        let links = directed(vec![(this.id, there.id)], way);
+        let outbound = (this.ip(), there.ip());
+        let inbound = (there.ip(), this.ip());
+        let addresses = match way {
+            Way::Out => vec![outbound],
+            Way::In => vec![inbound],
+            Way::Both => vec![outbound, inbound],
+        };
+
         self.world.fired("slow_link");
         let slow = Slow { links, addresses };
         slow.set(Duration::from_millis(delay_ms));
@@ -374,6 +395,7 @@ impl Supervisor {
         if now_ns() >= until_ns {
             return;
         }
+
         if !cut {
             self.links.cut(&links);
         }
@@ -395,7 +417,7 @@ pub(super) fn directed(out: Vec<Link>, way: Way) -> Vec<Link> {
 fn see_refused(world: &World, to: u32, transferred: &Result<(), ChangeError>) {
     let gave_up = match transferred {
         Err(ChangeError::OtherLeads { .. }) => true,
-        // The asked node forwards the request, and the leader answers with a text.
+        // The asked node forwards the request, and the leader responds with a text.
         Err(ChangeError::Refused { reason }) => reason.ends_with("won the election instead"),
         _ => false,
     };

@@ -1,4 +1,4 @@
-//! Rotates the key of gossip as an operator does it: step by step, and in each step one node after the other.
+//! Rotates the gossip key as an operator does it: step by step, and in each step one node after the other.
 
 use super::{Action, Supervisor};
 use crate::plan::{Fault, Planned};
@@ -30,7 +30,9 @@ impl Supervisor {
 
     pub(super) fn end_gossip_key_rotation(&mut self) {
         if self.plan.config.gossip_encrypted {
-            self.machines().for_each(|machine| machine.gossip_keys.send(keys(&[self.gossip_key])));
+            for machine in self.machines() {
+                machine.gossip_keys.send(keys(&[self.gossip_key]));
+            }
         }
     }
 
@@ -48,6 +50,7 @@ impl Supervisor {
         if self.gossip_key == 1 || !plan.faults.iter().all(is_harmless) {
             return;
         }
+
         for (number, agent) in self.world.agents() {
             if agent.gossip().is_some_and(|gossip| gossip.counters().foreign > 0) {
                 self.world.complain("gossip", format!("node {number} could not decrypt a datagram of another node"));

@@ -1,5 +1,5 @@
-//! `Fault::LostAnswers`: requests reach the nodes, and no answer reaches a client. A producer sends as many batches as may
-//! be unanswered, and the log appends them. Then the producer has to send all of them again.
+//! `Fault::LostAnswers`: requests reach the nodes, and no response reaches a client. A producer sends as many batches
+//! as may be unanswered, and the log appends them. Then the producer has to send all of them again.
 
 use super::{Action, Supervisor};
 use crate::links::{Link, between};

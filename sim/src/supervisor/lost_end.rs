@@ -11,7 +11,7 @@ use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
 
 /// The size of the records that only the leader and some of the followers get.
-const LAST_WORDS_BYTES: usize = 2 << 10;
+const LAST_RECORDS_BYTES: usize = 2 << 10;
 /// The size of a segment's header.
 const HEADER: usize = 64;
 
@@ -39,12 +39,14 @@ impl Supervisor {
         let number = others.swap_remove(rng.random_range(0..others.len()));
         // Leaves the smallest majority connected: the leader, this follower, and as many more as they need.
         others.truncate(numbers.len() - (numbers.len() / 2 + 1));
+
         self.world.fired("lost_end");
         let (hidden, hearing) = self.sides(&others);
         let links = both_ways(between(&hidden, &hearing));
         self.links.cut(&links);
+
         let machine = self.nodes[leader as usize - 1].machine.id;
-        drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, machine, LAST_WORDS_BYTES)));
+        drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, machine, LAST_RECORDS_BYTES)));
         let at = number as usize - 1;
         self.after_ms(hidden_ms, Action::LoseEnd(Ending { leader, at, links, away_ms, down_ms, again_ms, seed }));
     }
@@ -87,8 +89,11 @@ impl Supervisor {
             disk.lose(&store);
             return true;
         }
+
         let mut bytes = disk.cached_bytes(&store).unwrap_or_default();
-        bytes.iter_mut().take(HEADER).for_each(|byte| *byte = rng.random());
+        for byte in bytes.iter_mut().take(HEADER) {
+            *byte = rng.random();
+        }
         disk.tamper(&store, bytes)
     }
 }

@@ -55,6 +55,7 @@ impl Supervisor {
         if followers.is_empty() {
             return;
         }
+
         let at = followers[keyed(seed, &["lost_writes".into()]).random_range(0..followers.len())];
         let machine = &self.nodes[at].machine;
         let Some(agent) = self.world.agent(machine.number) else { return };
@@ -71,6 +72,7 @@ impl Supervisor {
         if now_ns() >= earlier.until_ns || !machine.is_up() || machine.life() != earlier.life {
             return;
         }
+
         let Some((leader, term, last)) = self.may_lose(&earlier) else {
             return self.after_ms(POLL_EVERY_MS, Action::LoseWrites(earlier));
         };
@@ -104,10 +106,11 @@ impl Supervisor {
         let seen = self.world.agent(*number)?.node().monitor().observe();
         let matched = leading.matched.get(&seen.node_id).copied()?;
         let has_old_release = self.world.lock().has_old_release();
-        let has_its_word = if earlier.what.is_some() { matched >= seen.last } else { matched > earlier.last };
-        if leader == *number || !has_its_word || has_old_release || !only_the_log_grew(disk, &earlier.files) {
+        let is_acknowledged = if earlier.what.is_some() { matched >= seen.last } else { matched > earlier.last };
+        if leader == *number || !is_acknowledged || has_old_release || !only_the_log_grew(disk, &earlier.files) {
             return None;
         }
+
         let last = seen.last?;
         let others = self.world.agents().into_iter().filter(|(other, _)| other != number);
         let seen_of_others = others.map(|(_, agent)| agent.node().monitor().observe());
@@ -143,6 +146,7 @@ impl Supervisor {
             );
             return self.world.complain("recovery", what);
         }
+
         // The leader that knew about the loss may no longer lead.
         self.lost_writes = None;
         self.after_ms(SEE_SOUND_MS, Action::SeeSound { at, was_sound: false });
@@ -160,7 +164,10 @@ fn keep_synced_to(disk: &SimDisk) -> Option<u64> {
     // A power loss could still remove a name that is not durable.
     let bytes = disk.durable_bytes(&path).and(disk.cached_bytes(&path))?;
     disk.tamper(&path, bytes.clone());
-    Some(u64::from_le_bytes(seedlog_log::atomic_file::decode(None, &bytes[..bytes.len() / 2]).ok()?.try_into().ok()?))
+
+    let first_half = &bytes[..bytes.len() / 2];
+    let index = seedlog_log::atomic_file::decode(None, first_half).ok()?;
+    Some(u64::from_le_bytes(index.try_into().ok()?))
 }
 
 fn is_of_the_log(path: &Path) -> bool {

@@ -5,7 +5,7 @@ use crate::world::now_ns;
 use madsim::runtime::Handle;
 use seedlog_log::EntryId;
 
-/// A leaving node transfers the leadership, asks for its removal, waits for the answer, and stops.
+/// A leaving node transfers leadership, asks for its removal, waits for the response, and stops.
 const LEAVE_MAX_MS: u64 = 45_000;
 /// How often the supervisor checks whether the removal is certain.
 const SEE_DEPARTED_MS: u64 = 300;
@@ -24,7 +24,7 @@ pub(super) struct Departed {
 }
 
 impl Supervisor {
-    /// The entry since which all machines are the voters; `None` while a change of the membership, a replaced disk or
+    /// The entry since which all machines are the voters; `None` while a membership change, a replaced disk or
     /// damage is being dealt with.
     pub(super) fn untouched(&self) -> Option<EntryId> {
         let changes = self.disk_replaced || self.nodes.iter().any(|node| node.departed.is_some());
@@ -59,8 +59,12 @@ impl Supervisor {
     pub(super) fn leave(&mut self, at: usize, down_ms: u64) {
         let Some(since) = self.untouched() else { return };
         let node = &mut self.nodes[at];
-        let (Some(agent), None) = (self.world.agent(node.machine.number), node.stopping) else { return };
+        if node.stopping.is_some() {
+            return;
+        }
+        let Some(agent) = self.world.agent(node.machine.number) else { return };
         let Some(handle) = Handle::current().get_node(node.machine.id) else { return };
+
         self.world.fired("leave");
         node.stopping = Some(down_ms);
         node.departed = Some(Departed { node_id: agent.identity().node_id, since, out_ns: None });
@@ -83,6 +87,7 @@ impl Supervisor {
             departed.out_ns = Some(now_ns());
             self.world.fired("taken_out");
         }
+
         let out_ns = departed.out_ns;
         let knows = self.world.knows_that_it_is_out(number);
         match out_ns {

@@ -33,10 +33,15 @@ pub(super) struct Misleading {
 
 impl Supervisor {
     pub(super) fn misled(&mut self, for_ms: u64, alone_ms: u64, down_ms: u64) {
-        let (Some((number, agent)), Some(_)) = (self.world.leader(), self.untouched()) else { return };
+        let Some((number, agent)) = self.world.leader() else { return };
+        if self.untouched().is_none() {
+            return;
+        }
+
         let first_uncommitted = agent.node().monitor().observe().last.map_or(0, |last| last.index + 1);
         self.world.fired("misled");
         self.misleading = true;
+
         let (here, others) = self.sides(&[number]);
         let links = both_ways(between(&here, &others));
         self.links.cut(&links);
@@ -44,6 +49,7 @@ impl Supervisor {
         for _ in 0..UNCOMMITTED_ENTRIES / 3 {
             drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], 0)));
         }
+
         let until_ns = now_ns() + for_ms * 1_000_000;
         self.misleading(Misleading {
             number,
@@ -87,11 +93,13 @@ impl Supervisor {
             let bytes = self.plan.config.segment_bytes_max;
             drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, machine, bytes as usize)));
         }
+
         let follows = |number: u32| number != leader && number != misleading.number;
         let at = self.nodes.iter().position(|node| follows(node.machine.number) && node.machine.is_up())?;
         self.world.whole_since()?;
         let settled =
             self.settled(at).into_iter().find(|settled| settled.entries.contains(&misleading.first_uncommitted))?;
+
         self.crash(at, None);
         self.lose(at, &settled.store, Damage::Lost, &mut keyed(self.plan.seed, &["misled".into()]));
         self.world.fired(ALONE);

@@ -20,7 +20,7 @@ mod upgrade;
 
 use crate::checks::progress::Progress;
 use crate::links::{Link, Links, configure};
-use crate::machine::{Machine, Said, Signal};
+use crate::machine::{Machine, Notification, Signal};
 use crate::plan::{Fault, Plan, Planned, Target};
 use crate::world::{World, now_ns};
 use again::{Breaking, Loop, Space};
@@ -42,7 +42,7 @@ use seedlog_runtime::disk::sim as disk;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::sim::{self, BlockingTimes, Skew};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -97,11 +97,53 @@ pub enum Rotten {
     Neither,
 }
 
+/// The kind of file in which a bit flips.
+#[derive(Clone, Copy)]
+enum RotTarget {
+    State,
+    VoteOrIdentity,
+    Store,
+}
+
+impl RotTarget {
+    fn of(seed: u64) -> RotTarget {
+        match seed >> 62 {
+            3 => RotTarget::State,
+            2 => RotTarget::VoteOrIdentity,
+            _ => RotTarget::Store,
+        }
+    }
+
+    fn choose_file(self, machine: &Machine, seed: u64) -> PathBuf {
+        let mut files = machine.disk.paths();
+        files.retain(|path| match self {
+            RotTarget::State => path.extension().is_some_and(|it| it == "state"),
+            RotTarget::VoteOrIdentity => path.ends_with("vote") || path.ends_with("identity"),
+            RotTarget::Store => path.extension().is_some_and(|it| it == "store"),
+        });
+
+        // Each start reads the files of the newest segment, and damage there can look like a torn tail.
+        let is_newest = seed >> 61 & 1 == 1;
+        let chosen = if is_newest { files.len() - 1 } else { seed as usize % files.len() };
+        files.swap_remove(chosen)
+    }
+
+    fn allows(self, reaction: Rotten) -> bool {
+        match self {
+            // The node can compute each state file again.
+            RotTarget::State => reaction == Rotten::Serves,
+            // Nothing else has what the node promised in these files.
+            RotTarget::VoteOrIdentity => reaction == Rotten::Refuses,
+            RotTarget::Store => reaction != Rotten::Neither,
+        }
+    }
+}
+
 pub struct Supervisor {
     plan: Plan,
     world: World,
     nodes: Vec<Watched>,
-    signals: mpsc::UnboundedReceiver<Said>,
+    signals: mpsc::UnboundedReceiver<Notification>,
     clients: Vec<NodeId>,
     /// By time in nanoseconds; actions at the same time run in the order in which they were planned.
     actions: BTreeMap<(u64, u64), Action>,
@@ -110,9 +152,9 @@ pub struct Supervisor {
     slow_links: Vec<Slow>,
     /// The number of network storms in progress.
     storms: u32,
-    /// The number of the newest key of gossip.
+    /// The number of the newest gossip key.
     gossip_key: u8,
-    /// Each transfer of the leadership in progress holds a clone.
+    /// Each leadership transfer in progress holds a clone.
     transfers: Arc<()>,
     /// A disk was replaced, and the new node does not vote yet.
     disk_replaced: bool,
@@ -142,7 +184,7 @@ struct Watched {
     machine: Machine,
     skew: Skew,
     armed: Option<Armed>,
-    /// The same for a crash at an answer.
+    /// The same for a crash at a response.
     armed_answer: Option<Armed>,
     /// The number of disk errors when the node last stopped by itself. It may stop again only after new ones.
     excused: u64,
@@ -188,11 +230,11 @@ impl Watched {
     }
 
     /// Whether the node is up and no fault disturbs it.
-    fn is_well(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let is_armed = self.armed.is_some() || self.armed_answer.is_some();
         let has_disk_fault = self.slow || self.stalled || self.full || self.failing > 0;
-        let in_the_way = self.paused || has_disk_fault || self.stopping.is_some() || is_armed;
-        self.machine.is_up() && !in_the_way && !self.tail_lost && self.skew.rate == 1.0
+        let is_disturbed = self.paused || has_disk_fault || self.stopping.is_some() || is_armed;
+        self.machine.is_up() && !is_disturbed && !self.tail_lost && self.skew.rate == 1.0
     }
 
     /// The errors that the disk has returned so far. Each of them may stop the node or its start.
@@ -204,7 +246,9 @@ impl Watched {
     /// Whether the disk returned new errors since the node last stopped.
     fn is_excused(&mut self) -> bool {
         let errors = self.disk_errors();
-        std::mem::replace(&mut self.excused, errors) != errors
+        let has_new_errors = errors != self.excused;
+        self.excused = errors;
+        has_new_errors
     }
 
     fn forget_answer(&mut self) {
@@ -248,6 +292,7 @@ impl Supervisor {
             progress: Progress::default(),
             namesakes: Vec::new(),
         };
+
         world.lock().in_flight_bytes_max = plan.config.in_flight_bytes_max;
         supervisor.start_as_they_are();
         supervisor.healthy_disks();
@@ -271,7 +316,10 @@ impl Supervisor {
         self.world.event("heal");
         self.actions.clear();
         self.links.restore_all();
-        self.namesakes.drain(..).for_each(|machine| Handle::current().kill(machine));
+        for machine in self.namesakes.drain(..) {
+            Handle::current().kill(machine);
+        }
+
         for slow in std::mem::take(&mut self.slow_links) {
             self.end_slow_link(&slow);
         }
@@ -279,29 +327,35 @@ impl Supervisor {
         self.calm();
         self.end_gossip_key_rotation();
         self.healthy_disks();
+
         for at in 0..self.nodes.len() {
-            self.stall_disk(at, false);
-            let node = &mut self.nodes[at];
-            node.armed = None;
-            node.forget_answer();
-            sim::set_udp_muted(node.machine.id, false);
-            node.full = false;
-            node.slow = false;
-            node.failing = 0;
-            node.machine.disk.clear_faults();
-            node.skew.rate = 1.0;
-            sim::set_skew(node.machine.id, node.skew);
-            self.resume(at);
-            self.upgrade_in_the_end(at);
-            self.restart(at);
-            if self.nodes[at].departed.is_some() {
-                self.after_ms(1, Action::SeeDeparted { at });
-            }
+            self.heal_node(at);
         }
         if let Some(at) = self.damaged {
             self.after_ms(1, Action::SeeSound { at, was_sound: false });
         }
         self.serves_in_time(wait_max).await
+    }
+
+    fn heal_node(&mut self, at: usize) {
+        self.stall_disk(at, false);
+        let node = &mut self.nodes[at];
+        node.armed = None;
+        node.forget_answer();
+        sim::set_udp_muted(node.machine.id, false);
+        node.full = false;
+        node.slow = false;
+        node.failing = 0;
+        node.machine.disk.clear_faults();
+        node.skew.rate = 1.0;
+        sim::set_skew(node.machine.id, node.skew);
+
+        self.resume(at);
+        self.upgrade_in_the_end(at);
+        self.restart(at);
+        if self.nodes[at].departed.is_some() {
+            self.after_ms(1, Action::SeeDeparted { at });
+        }
     }
 
     /// All machines lose power while clients still work. Returns whether every node then serves within `wait_max`.
@@ -319,49 +373,52 @@ impl Supervisor {
     pub async fn rot(&mut self, seed: u64, wait_max: Duration) -> (u32, Rotten) {
         let at = if self.nodes.len() > 1 { seed as usize / 7 % self.nodes.len() } else { 0 };
         // Damage in a batch without a seal looks like a torn tail. A node seals its last batch after 100 ms.
-        let mut operations = None;
-        let end_ns = now_ns() + wait_max.as_nanos() as u64;
-        while operations.replace(self.nodes[at].machine.disk.operations()) != operations && now_ns() < end_ns {
-            self.settle(Duration::from_millis(500)).await;
-        }
+        self.wait_for_idle_disk(at, wait_max).await;
         self.crash(at, None);
+
         let machine = &self.nodes[at].machine;
-        let mut files = machine.disk.paths();
-        let (is_it, allowed): (fn(&Path) -> bool, _) = match seed >> 62 {
-            // The node can compute each state file again.
-            3 => (|path| path.extension().is_some_and(|it| it == "state"), &[Rotten::Serves][..]),
-            // Nothing else has what the node promised in these files.
-            2 => (|path| path.ends_with("vote") || path.ends_with("identity"), &[Rotten::Refuses][..]),
-            _ => (|path| path.extension().is_some_and(|it| it == "store"), &[Rotten::Serves, Rotten::Refuses][..]),
-        };
-        files.retain(|path| is_it(path));
-        // Each start reads the files of the newest segment, and damage there can look like a torn tail.
-        let is_newest = seed >> 61 & 1 == 1;
-        let path = &files[if is_newest { files.len() - 1 } else { seed as usize % files.len() }];
-        let position = machine.disk.rot(path, seed);
+        let target = RotTarget::of(seed);
+        let path = target.choose_file(machine, seed);
+        let position = machine.disk.rot(&path, seed);
         let number = machine.number;
         self.world.event(format!("a bit flips in {} of node {number}, at {position:?}", path.display()));
+
         self.rotten = Some(at);
         self.restart(at);
-        let rotten = match self.serves_in_time(wait_max).await {
-            _ if self.refused => Rotten::Refuses,
-            true => Rotten::Serves,
-            false => Rotten::Neither,
+        let serves = self.serves_in_time(wait_max).await;
+        let rotten = if self.refused {
+            Rotten::Refuses
+        } else if serves {
+            Rotten::Serves
+        } else {
+            Rotten::Neither
         };
+
         if path.extension().is_none() {
             self.world.fired("small_file_rotten");
         }
-        if rotten != Rotten::Neither && !allowed.contains(&rotten) {
+        if rotten != Rotten::Neither && !target.allows(rotten) {
             let what = format!("node {number} has a flipped bit in {}, and its start was: {rotten:?}", path.display());
             self.world.complain("recovery", what);
         }
         (number, rotten)
     }
 
+    async fn wait_for_idle_disk(&mut self, at: usize, wait_max: Duration) {
+        let end_ns = now_ns() + wait_max.as_nanos() as u64;
+        while now_ns() < end_ns {
+            let operations_before = self.nodes[at].machine.disk.operations();
+            self.settle(Duration::from_millis(500)).await;
+            if self.nodes[at].machine.disk.operations() == operations_before {
+                return;
+            }
+        }
+    }
+
     /// Whether the node refused to start, or stopped, because of the flipped bit.
     pub fn has_refused(&mut self) -> bool {
-        while let Ok(said) = self.signals.try_recv() {
-            self.on(said);
+        while let Ok(notification) = self.signals.try_recv() {
+            self.on_signal(notification);
         }
         self.refused
     }
@@ -386,33 +443,34 @@ impl Supervisor {
 
     /// The state of each node, for the message of a failed check.
     pub fn states(&self) -> Vec<String> {
-        let state = |node: &Watched| {
-            let number = node.machine.number;
-            let Some(agent) = self.world.agent(number) else { return format!("node {number} is down") };
-            let node_id = agent.identity().node_id;
-            let seen = agent.node().monitor().observe();
-            let serves = if self.world.serves(number) { "serves" } else { "does not serve" };
-            let stopping = if node.stopping.is_some() { ", stops" } else { "" };
-            let short = |ids: &[u64]| ids.iter().map(|id| format!("{:04x}", id >> 48)).collect::<Vec<_>>().join(" ");
-            let voters: Vec<String> = seen.voters.iter().map(|voters| short(voters)).collect();
-            format!(
-                "node {number} ({:04x}) {serves}{stopping}, voters {} by {:?}, learners {}, log {:?} to {:?}, durable to {}, committed {:?}, applied {:?}, vote {:?}",
-                node_id >> 48,
-                voters.join(" and "),
-                seen.voters_since,
-                short(&seen.learners),
-                seen.purged,
-                seen.last,
-                seen.durable_end,
-                seen.committed,
-                seen.applied,
-                seen.vote.map(|vote| (vote.term, vote.granted, format!("{:04x}", vote.node_id >> 48))),
-            )
-        };
-        self.nodes.iter().map(state).collect()
+        self.nodes.iter().map(|node| self.describe(node)).collect()
     }
 
-    /// Lets simulated time pass while the supervisor goes on with its work.
+    fn describe(&self, node: &Watched) -> String {
+        let number = node.machine.number;
+        let Some(agent) = self.world.agent(number) else { return format!("node {number} is down") };
+        let node_id = agent.identity().node_id;
+        let seen = agent.node().monitor().observe();
+        let serves = if self.world.serves(number) { "serves" } else { "does not serve" };
+        let stopping = if node.stopping.is_some() { ", stops" } else { "" };
+        let short = |ids: &[u64]| ids.iter().map(|id| format!("{:04x}", id >> 48)).collect::<Vec<_>>().join(" ");
+        let voters: Vec<String> = seen.voters.iter().map(|voters| short(voters)).collect();
+        format!(
+            "node {number} ({:04x}) {serves}{stopping}, voters {} by {:?}, learners {}, log {:?} to {:?}, durable to {}, committed {:?}, applied {:?}, vote {:?}",
+            node_id >> 48,
+            voters.join(" and "),
+            seen.voters_since,
+            short(&seen.learners),
+            seen.purged,
+            seen.last,
+            seen.durable_end,
+            seen.committed,
+            seen.applied,
+            seen.vote.map(|vote| (vote.term, vote.granted, format!("{:04x}", vote.node_id >> 48))),
+        )
+    }
+
+    /// Lets simulated time pass while the supervisor continues its work.
     pub async fn settle(&mut self, time: Duration) {
         self.run_until(now_ns() + time.as_nanos() as u64, false).await;
     }
@@ -428,13 +486,14 @@ impl Supervisor {
             if (until_ready && (self.all_ready() || self.refused)) || self.world.complained() {
                 return;
             }
+
             let next = self.actions.first_key_value().map_or(end_ns, |((at, _), _)| (*at).min(end_ns));
             // Wakes up often: other tasks complain without a signal, and there is none when a ready node has a leader
             // again.
             let next = if self.nodes.len() > 1 { next.min(now_ns() + POLL_EVERY_NS) } else { next };
             let wait = madsim::time::sleep(Duration::from_nanos(next.saturating_sub(now_ns())));
             seedlog_runtime::select! {
-                said = self.signals.recv() => self.on(said.expect("the machines hold senders")),
+                notification = self.signals.recv() => self.on_signal(notification.expect("the machines hold senders")),
                 () = wait => {
                     match self.actions.first_entry() {
                         Some(entry) if entry.key().0 <= now_ns() => {
@@ -458,13 +517,15 @@ impl Supervisor {
         self.at(now_ns() + ms * 1_000_000, action);
     }
 
-    fn on(&mut self, (number, life, signal): Said) {
+    fn on_signal(&mut self, notification: Notification) {
+        let Notification { number, life, signal } = notification;
         let at = number as usize - 1;
         let node = &mut self.nodes[at];
         // A signal from an earlier process of the machine.
         if !node.machine.is_up() || node.machine.life() != life {
             return;
         }
+
         match signal {
             Signal::Ready => {
                 node.ready = true;
@@ -672,12 +733,14 @@ impl Supervisor {
         if let Some(recording) = &mut world.recording {
             recording.hold("supervisor", now_ns, self.conditions());
         }
+
         for node in &self.nodes {
-            world.health.node(node.machine.number, node.is_well(), now_ns);
+            world.health.node(node.machine.number, node.is_healthy(), now_ns);
             world.health.stalled_disk(node.machine.number, node.stalled, now_ns);
             let id = node.machine.id;
             let reached = |client: &NodeId| !self.links.is_cut((*client, id)) && !self.links.is_cut((id, *client));
             world.health.reach(node.machine.number, self.clients.iter().all(reached), now_ns);
+
             for other in self.machines().filter(|other| other.number < node.machine.number) {
                 let this = node.machine.id;
                 let there = other.id;
@@ -688,6 +751,7 @@ impl Supervisor {
                 world.health.cut(node.machine.number, other.number, is_cut);
             }
         }
+
         world.health.disks(self.damaged.is_none() && self.rotten.is_none() && !self.disk_replaced, now_ns);
         world.health.has_pause = self.nodes.iter().any(|node| node.paused);
         let calm = self.storms == 0 && Arc::strong_count(&self.transfers) == 1;
@@ -699,6 +763,8 @@ impl Supervisor {
     }
 
     fn healthy_disks(&self) {
-        (0..self.nodes.len()).for_each(|at| self.healthy_disk(at));
+        for at in 0..self.nodes.len() {
+            self.healthy_disk(at);
+        }
     }
 }

@@ -16,10 +16,12 @@ impl Supervisor {
         if self.nodes.len() == 1 || self.world.whole_since().is_none() {
             return;
         }
+
         let mut config = agent_config(number, &self.plan, &self.plan.config, FeatureLevel::FIRST, MOVES);
         if self.plan.config.gossip_encrypted {
             config.gossip_keys = seedlog_runtime::watch::channel(gossip_keys::keys(&[self.gossip_key])).1;
         }
+
         let machine = Handle::current().create_node().name("namesake").ip(config.rpc_addr.ip()).build();
         self.namesakes.push(machine.id());
         let world = self.world.clone();

@@ -19,7 +19,11 @@ impl Supervisor {
     /// Replaces the machine's disk, and asks for the new node to become a voter in place of the old one.
     pub(super) fn replace(&mut self, at: usize, down_ms: u64, for_ms: u64) {
         let number = self.nodes[at].machine.number;
-        let (Some(_), Some(old)) = (self.untouched(), self.world.agent(number)) else { return };
+        if self.untouched().is_none() {
+            return;
+        }
+        let Some(old) = self.world.agent(number) else { return };
+
         self.world.fired("replace");
         self.new_disk(at);
         self.after_ms(down_ms, Action::Restart { at });
@@ -33,16 +37,18 @@ impl Supervisor {
             return;
         }
         self.after_ms(ASK_EVERY_MS, Action::Replacing(replacing));
+
         let machine = &self.nodes[at].machine;
         let Some(new) = self.world.agent(machine.number).map(|agent| agent.identity().node_id) else { return };
         let level = self.world.lock().level_of(machine.number);
         let peer = Peer { name: machine.name(), rpc_addr: machine.address(), level };
+
         // Any node forwards the request to the leader.
         let asked = self.nodes.iter().find(|node| node.ready && node.machine.number != machine.number);
-        let Some((asked, agent)) = asked.and_then(|node| Some((node, self.world.agent(node.machine.number)?))) else {
-            return;
-        };
+        let Some(asked) = asked else { return };
+        let Some(agent) = self.world.agent(asked.machine.number) else { return };
         let Some(handle) = Handle::current().get_node(asked.machine.id) else { return };
+
         let world = self.world.clone();
         // The request may be refused, or come after the autopilot's; the checks must hold in all cases.
         drop(handle.spawn(async move {

@@ -2,8 +2,8 @@
 //! is elected. When the link recovers, the first leader must remove these entries, and its machine goes down at this
 //! moment.
 //!
-//! In a variant, these entries fill more than a segment, and the first leader restarts before the link recovers. Then it
-//! has none of them in memory, and removes whole files.
+//! In a variant, these entries fill more than a segment, and the first leader restarts before the link recovers. Then
+//! it has none of them in memory, and removes whole files.
 
 use super::damage::newest_store;
 use super::{Action, Armed, Supervisor};
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 const POLL_EVERY_MS: u64 = 20;
 /// The size of the records that only the first leader gets. They are longer than the new leader's first entries, so
 /// that a part of them stays behind those if the truncation is not durable.
-const LAST_WORDS_BYTES: usize = 2 << 10;
+const LAST_RECORDS_BYTES: usize = 2 << 10;
 /// Counted when the machine went down at this moment.
 pub(super) const GONE: &str = "outvoted_and_power_gone";
 /// How long the first leader may take to write its last entries, before it restarts.
@@ -45,13 +45,23 @@ impl Supervisor {
         let (here, others) = self.sides(&[number]);
         let links = both_ways(between(&here, &others));
         self.links.cut(&links);
-        let bytes = if restarts { self.plan.config.segment_bytes_max as usize } else { LAST_WORDS_BYTES };
+
+        let bytes = if restarts { self.plan.config.segment_bytes_max as usize } else { LAST_RECORDS_BYTES };
         drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], bytes)));
+
         let until_ns = now_ns() + for_ms * 1_000_000;
         let restart_ns = restarts.then(|| now_ns() + WRITE_MS * 1_000_000);
-        let met = false;
-        let newest = None;
-        self.outvoting(Outvoting { number, links, until_ns, met, newest, restart_ns, after_ops, at, armed });
+        self.outvoting(Outvoting {
+            number,
+            links,
+            until_ns,
+            met: false,
+            newest: None,
+            restart_ns,
+            after_ops,
+            at,
+            armed,
+        });
     }
 
     pub(super) fn outvoting(&mut self, mut outvoting: Outvoting) {
@@ -62,6 +72,7 @@ impl Supervisor {
             self.crash(place, None);
             self.after_ms(DOWN_MS, Action::Restart { at: place });
         }
+
         let has_restarted = outvoting.restart_ns.is_none() && self.world.agent(outvoting.number).is_some();
         let is_outvoted = has_restarted && self.world.leader().is_some_and(|(leader, _)| leader != outvoting.number);
         let node = &mut self.nodes[place];
@@ -70,6 +81,7 @@ impl Supervisor {
             self.world.fired("truncated_over_a_border");
             outvoting.newest = None;
         }
+
         if !outvoting.met && (is_outvoted || is_over) {
             // Without delay: otherwise the new leader's entries would replace all of the old ones.
             self.links.restore(&outvoting.links);
@@ -81,6 +93,7 @@ impl Supervisor {
                 node.machine.disk.arm_crash_once_shortened(outvoting.after_ops, outvoting.at);
             }
         }
+
         if outvoting.met && node.armed != Some(outvoting.armed) {
             return;
         }

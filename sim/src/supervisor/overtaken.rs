@@ -35,12 +35,11 @@ impl Supervisor {
         let here = self.nodes[number as usize - 1].machine.id;
         drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here, 0)));
         let now_ns = now_ns();
-        let ms = 1_000_000;
         self.overtaking(Overtaking {
             number,
             out,
-            heard_until_ns: now_ns + heard_ms * ms,
-            until_ns: now_ns + for_ms * ms,
+            heard_until_ns: now_ns + heard_ms * 1_000_000,
+            until_ns: now_ns + for_ms * 1_000_000,
             silent: false,
             last_index: None,
             trimmed: BTreeMap::new(),
@@ -53,6 +52,7 @@ impl Supervisor {
             self.links.cut(&overtaking.out);
             overtaking.silent = true;
         }
+
         let has_trimmed = self.trim_away(&mut overtaking);
         if has_trimmed || now_ns() >= overtaking.until_ns {
             let last_index = overtaking.last_index;
@@ -89,11 +89,13 @@ impl Supervisor {
             self.world.fired("overtaken_and_trimmed");
             return true;
         }
+
         for place in self.world.living() {
             let trimmed = overtaking.trimmed.entry(place).or_default();
             let (_, next) = range(&agent, place);
             if next > *trimmed {
-                let records = std::mem::replace(trimmed, next)..next;
+                let records = *trimmed..next;
+                *trimmed = next;
                 drop(tokio::spawn(workload::read_and_trim(self.world.clone(), leader, asked, place, records)));
             }
         }

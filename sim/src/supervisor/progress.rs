@@ -14,18 +14,21 @@ impl Supervisor {
 
     /// `None` if nothing must move, or if another fault may be the reason.
     fn position(&self) -> Option<u64> {
-        let disturbed: Vec<&Watched> = self.nodes.iter().filter(|node| !node.is_well()).collect();
+        let disturbed: Vec<&Watched> = self.nodes.iter().filter(|node| !node.is_healthy()).collect();
         let only_disks = disturbed.iter().all(|node| node.machine.is_up() && (node.stalled || node.full));
         if disturbed.is_empty() || !only_disks || !self.links.are_whole() || self.storms > 0 {
             return None;
         }
         if disturbed.len() * 2 < self.nodes.len() {
             let writes = self.plan.workload.producers > 0 && self.plan.workload.fencers == 0;
-            self.world.whole_since().filter(|_| writes)?;
+            if !writes || self.world.whole_since().is_none() {
+                return None;
+            }
             return Some(self.world.lock().history.acked_records());
         }
+
         let leader = self.world.leader()?.1.node().monitor().observe();
         let must_commit = leader.committed < leader.last && disturbed.iter().all(|node| !node.stalled);
-        leader.committed.filter(|_| must_commit).map(|committed| committed.index)
+        if must_commit { leader.committed.map(|committed| committed.index) } else { None }
     }
 }

@@ -28,6 +28,7 @@ impl Supervisor {
         if graceful && (self.nodes[at].stopping.is_some() || self.ask_to_stop(at, down_ms)) {
             return;
         }
+
         // If the node is already down, another fault will restart it.
         if self.nodes[at].machine.is_up() {
             self.crash(at, None);
@@ -57,9 +58,10 @@ impl Supervisor {
     }
 
     pub(super) fn version(&self, at: usize) -> Version {
-        match self.world.lock().previous.contains(&self.nodes[at].machine.number) {
-            true => Version::Older,
-            false => Version::Newer,
+        if self.world.lock().previous.contains(&self.nodes[at].machine.number) {
+            Version::Older
+        } else {
+            Version::Newer
         }
     }
 

@@ -13,6 +13,7 @@ impl Timeline {
         for lane in &self.lanes {
             rows.row(lane.subject, "");
         }
+
         for band in &self.bands {
             // Slices in one row must nest, so each kind of band has its own row.
             let row = rows.row(band.subject, band.kind);
@@ -23,6 +24,7 @@ impl Timeline {
                 "ph": "X", "name": named.trim_end(), "cat": band.kind, "pid": row.0, "tid": row.1, "ts": ts, "dur": dur,
             }));
         }
+
         for event in &self.events {
             let row = rows.row(event.subject, "");
             let scope = if event.subject == Subject::World { "g" } else { "t" };
@@ -30,6 +32,7 @@ impl Timeline {
                 "ph": "i", "name": event.text, "cat": event.kind, "pid": row.0, "tid": row.1, "ts": us(event.at_ns), "s": scope,
             }));
         }
+
         for (id, message) in self.messages.iter().enumerate() {
             let from = rows.row(message.from, "messages");
             let to = rows.row(message.to, "messages");
@@ -51,6 +54,7 @@ impl Timeline {
                 rows.trace.push(arrow);
             }
         }
+
         for violation in &self.violations {
             let named = format!("VIOLATION {}: {}", violation.check, violation.what);
             let (pid, tid) = rows.row(Subject::World, "");
@@ -125,6 +129,8 @@ mod tests {
             let found = entries.iter().find(|entry| entry["ph"] == ph && entry["id"] == id).unwrap();
             found["ts"].as_f64().unwrap()
         };
-        (0..2).for_each(|id| assert!(end("s", id) < end("f", id)));
+        for id in 0..2 {
+            assert!(end("s", id) < end("f", id));
+        }
     }
 }

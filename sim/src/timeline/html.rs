@@ -57,9 +57,10 @@ impl Timeline {
 
     /// When the message left and arrived. Only the time at the node is exact.
     pub(super) fn ends(&self, message: &Message) -> (u64, u64) {
-        match message.is_answer {
-            true => (message.at_ns, message.at_ns + self.latency_ns_min),
-            false => (message.at_ns.saturating_sub(self.latency_ns_min), message.at_ns),
+        if message.is_answer {
+            (message.at_ns, message.at_ns + self.latency_ns_min)
+        } else {
+            (message.at_ns.saturating_sub(self.latency_ns_min), message.at_ns)
         }
     }
 }

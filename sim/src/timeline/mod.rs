@@ -56,7 +56,7 @@ pub struct Event {
     pub text: String,
 }
 
-/// A request or an answer, with the time at its node.
+/// A request or a response, with the time at its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Message {
     pub at_ns: u64,

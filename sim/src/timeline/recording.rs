@@ -31,7 +31,9 @@ impl Recording {
         let (go_on, over) =
             std::mem::take(holding).into_iter().partition(|(condition, _): &(Condition, u64)| now.contains(condition));
         *holding = go_on;
-        now.into_iter().for_each(|condition| _ = holding.entry(condition).or_insert(now_ns));
+        for condition in now {
+            holding.entry(condition).or_insert(now_ns);
+        }
         Self::end(&mut self.bands, over, now_ns);
     }
 

@@ -12,6 +12,7 @@ pub async fn trims(plan: Plan, world: World) {
     if plan.workload.trim_ms_mean == 0 {
         return;
     }
+
     let mut rng = keyed(plan.seed, &["trims".into()]);
     let mut caller = Caller::new(&plan, TRIMMER);
     while !world.stopping() {
@@ -57,7 +58,7 @@ fn trim_points(plan: &Plan, world: &World, rng: &mut ChaCha12Rng) -> Vec<(Place,
     points
 }
 
-/// Notes the trim and its answer. Returns whether the answer confirmed it.
+/// Records the trim and its response. Returns whether the response confirmed it.
 pub(super) async fn noted(
     world: &World,
     place: Place,
@@ -93,14 +94,16 @@ pub async fn retention(maker: Maker) {
     if plan.workload.retention_ms_mean == 0 || plan.old_topic() == Some(place.topic) {
         return;
     }
+
     let mut rng = keyed(plan.seed, &["retention".into()]);
     let mut caller = maker.caller();
     while !maker.is_over() {
         madsim::time::sleep(pause(plan.workload.retention_ms_mean, &mut rng)).await;
-        // Another retention would take longer than the clients have for their last answers.
+        // Another retention would take longer than the clients have for their last responses.
         if maker.is_over() {
             return;
         }
+
         let segment = plan.config.segment_bytes_max;
         // The limit applies to each partition, and most partitions get few records.
         let shares = plan.partitions().len() as u64 * if place.topic == plan.busy().0 { 1 } else { 8 };
@@ -131,7 +134,10 @@ pub async fn retention(maker: Maker) {
         let mut firsts = places.iter().copied().zip(topic.partitions.iter().map(|partition| partition.first_offset));
         let trimmed =
             firsts.find(|(place, first)| firsts_before[place.partition as usize].is_some_and(|it| *first > it));
-        let Some((trimmed, first_offset)) = trimmed.filter(|_| retention != Retention::default()) else { continue };
+        let Some((trimmed, first_offset)) = trimmed else { continue };
+        if retention == Retention::default() {
+            continue;
+        }
         world.fired("retention");
         if retention.age_ms_max > 0 && first_offset > world.lock().history[trimmed].trims_asked() {
             world.fired("retention_by_age");
@@ -139,7 +145,7 @@ pub async fn retention(maker: Maker) {
     }
 }
 
-/// Notes the retention and its answer.
+/// Records the retention and its response.
 pub(super) async fn set_retention(world: &World, caller: &mut Caller, place: Place, retention: Retention) {
     let Retention { bytes_max, age_ms_max } = retention;
     let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };

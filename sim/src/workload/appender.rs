@@ -34,7 +34,7 @@ pub async fn append(mut maker: Maker) {
                 said(&maker.world, maker.client, maker.place, called_ns, Said::Next { next });
                 expected = next;
             }
-            // If the outcome is unknown, the log's end may have moved. The next answer tells.
+            // If the outcome is unknown, the log's end may have moved. The next response tells.
             Err(_) => {
                 caller.failed();
                 maker.back_off().await;
@@ -53,7 +53,7 @@ pub async fn be_refused(mut maker: Maker) {
         // Without a codec, so that the batches stay large.
         let client =
             client_with(maker.plan.site, caller.node(), Options { response_timeout: PATIENCE, ..Options::default() });
-        // The outcome is certain without an answer.
+        // The outcome is certain without a response.
         let (call, records) = maker.call_with(1, Produce { outcome: Outcome::Refused, ..Produce::default() });
         match bound(client, maker.place).produce_if(records, &conditions).await {
             Ok(produced) => maker.world.complain("linearizable", format!("call {call} was accepted: {produced:?}")),

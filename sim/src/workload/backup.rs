@@ -1,4 +1,4 @@
-//! The machine that takes backups. Some of its backups end with a crash, and the next one goes on where that one
+//! The machine that takes backups. Some of its backups end with a crash, and the next one continues where that one
 //! stopped. At the end of a run, the last backup is restored, and must have the records of the log.
 
 use super::*;
@@ -48,6 +48,7 @@ impl BackupMachine {
                 let at = [CrashAt::Before, CrashAt::Inside, CrashAt::After][rng.random_range(0..3usize)];
                 self.disk.arm_crash(rng.random_range(0..16), at);
             }
+
             let acked = acked_ends(&world);
             let mut backup = self.spawn(take(self.disk.clone(), Caller::of(&plan, rng.random_range(1..=plan.nodes))));
             let ended = seedlog_runtime::select! {
@@ -155,12 +156,14 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
     if world.site() == 0 {
         point_in_time::restore(&mut target, &world, seed).await.map_err(|error| error.to_string())?;
     }
+
     let plan = seedlog_backup::plan(&mut target, None).await.map_err(|error| error.to_string())?;
     let disk: Arc<dyn seedlog_runtime::disk::Disk> = Arc::new(disk);
     let restored = plan.write(&disk, Path::new(RESTORED)).await.map_err(|error| error.to_string())?;
     if !restored.lacking.is_empty() {
         return Err(format!("it lacks {:?}", restored.lacking));
     }
+
     let owner = "the restored backup";
     let list = restored.topics.iter().map(|topic| (topic.name.to_string(), topic.id, topic.partitions.len()));
     world.lock().history.lists.push((owner.to_owned(), list.collect()));

@@ -28,6 +28,7 @@ pub async fn work(plan: Plan, world: World) {
             kind => _ = client.write(topic, partitions, kind == 1).await,
         }
     }
+
     // A deletion ends the library's producer of the topic. The library must replace it.
     for (topic, partitions) in topics.into_iter().filter(|(topic, _)| plan.deletes(topic)) {
         while !client.write(topic, partitions, true).await {
@@ -66,6 +67,7 @@ impl ByName {
         if !world.lock().history.topics.contains_key(&place.topic_id) {
             world.fired("created_by_a_write");
         }
+
         // A topic that a write has created has only partition 0 at first.
         if key.is_some_and(|key| ![0, partition_of_key(&key, partitions)].contains(&place.partition)) {
             world.complain("topics", format!("the key of record {} does not belong to {place}", self.made));
@@ -82,7 +84,7 @@ impl ByName {
     }
 }
 
-/// Reads the first record of a partition, and notes which topic has the name. Returns whether the node answered.
+/// Reads the first record of a partition, and notes which topic has the name. Returns whether the node responded.
 pub async fn read(world: World, client: Client, topic: &'static str, partition: u32) -> bool {
     let known = world.lock().history.find((topic, partition));
     let called_ns = now_ns();
@@ -98,7 +100,11 @@ pub async fn read(world: World, client: Client, topic: &'static str, partition: 
             fetcher::note(&world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
             world.fired("read_by_name");
         }
-        Ok(Err(error)) => known.into_iter().for_each(|place| sent_away(&world, BY_NAME, place, &error)),
+        Ok(Err(error)) => {
+            if let Some(place) = known {
+                sent_away(&world, BY_NAME, place, &error);
+            }
+        }
         _ => return false,
     }
     true

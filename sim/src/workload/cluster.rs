@@ -121,6 +121,7 @@ pub async fn callers(mut maker: Maker) {
         }
         maker.world.fired("callers_shared_a_stream");
     }
+
     // Whatever has ended the shared producer, the client must work again in the end.
     while !maker.plan.deletes(maker.place.topic) && !call(&mut maker).await {
         fencer::unfence(&mut maker.caller(), &maker.world, maker.place).await;
@@ -190,8 +191,8 @@ pub async fn pipeline(mut maker: Maker) {
     }
 }
 
-/// Notes the result of each record, which must come soon after the `deadline`. Returns how many records the log already
-/// had when they were sent again.
+/// Records the result of each record, which must come soon after the `deadline`. Returns how many records the log
+/// already had when they were sent again.
 pub(super) async fn settle(
     world: World,
     client: u32,
@@ -199,7 +200,8 @@ pub(super) async fn settle(
     deadline: Option<Duration>,
 ) -> usize {
     let mut repeated = 0;
-    // A log that remembers very few producers may forget one again before each of its tries, so nothing limits its wait.
+    // A log that remembers very few producers may forget one again before each of its tries, so nothing limits its
+    // wait.
     let waits = |begins| {
         if !world.lock().forgets_producers {
             world.waits(client, begins);
@@ -221,7 +223,7 @@ pub(super) async fn settle(
     repeated
 }
 
-/// Notes the result of one record.
+/// Records the result of one record.
 pub fn note(world: &World, client: u32, call: CallId, settled: Result<Delivered, Error>) {
     match &settled {
         Ok(Delivered { repeated: true, .. }) => world.fired("repeated_by_the_cluster_client"),

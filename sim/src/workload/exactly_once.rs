@@ -7,7 +7,7 @@ use futures_util::future::join;
 use seedlog_client::{Conditions, IN_FLIGHT_MAX as WINDOW_MAX, ProduceResults, ProduceSender, ProducerSequence};
 use seedlog_runtime::clock;
 
-/// A call without a final answer.
+/// A call without a final response.
 #[derive(Clone)]
 struct Open {
     call: CallId,
@@ -65,7 +65,7 @@ impl Registered {
                 self.active_ns = sent_ns;
             }
             if error.is_none() && maker.rng.random_bool(0.05) {
-                // The client acts as if the answers were lost, and asks another node.
+                // The client acts as if the responses were lost, and asks another node.
                 stream = None;
                 continue;
             }
@@ -75,6 +75,7 @@ impl Registered {
                     maker.pause().await;
                 }
             }
+
             let error = match error {
                 Some(error) => error,
                 None if maker.rng.random_bool(0.02) => return,
@@ -87,6 +88,7 @@ impl Registered {
                 // The other producers must get some room to write.
                 return madsim::time::sleep(pause(600, &mut maker.rng)).await;
             }
+
             let Open { call, is_bad, .. } = self.open[0];
             if is_bad {
                 // The log has none of the later batches of this partition.
@@ -118,6 +120,7 @@ impl Registered {
             if self.open.iter().filter(|open| open.call.place == maker.place).count() == WINDOW_MAX {
                 break;
             }
+
             // If the log refuses a producer's first batch, the second one must not become the start.
             let is_bad = maker.rng.random_bool(if next.sequence == 0 { 0.3 } else { 0.02 });
             let (call, records) =
@@ -180,13 +183,13 @@ fn note_limit(world: &World, error: &Error) {
     }
 }
 
-/// Takes answers up to the first error. Returns their number, and the error.
+/// Takes responses up to the first error. Returns their number, and the error.
 async fn settle(maker: &Maker, sent: &[Open], answers: &mut ProduceResults) -> (usize, Option<Error>) {
     let Maker { world, client, .. } = maker;
     let mut repeated = vec![0; maker.partitions() as usize];
     for (nth, Open { call, maybe, .. }) in sent.iter().enumerate() {
         let complain = |what: &str| world.complain("exactly once", format!("call {call} of client {client}: {what}"));
-        // No answer comes for a request that could not be sent.
+        // No response comes for a request that could not be sent.
         let answer = clock::timeout(PATIENCE, answers.next()).await.ok().flatten();
         let produced = match answer.unwrap_or(Err(Error::ConnectionBroken)) {
             Ok(produced) => produced,

@@ -17,6 +17,7 @@ pub async fn fence(mut maker: Maker) {
             caller.failed();
             continue;
         }
+
         for _ in 0..maker.rng.random_range(1..20) {
             // The last calls of a slow client could take longer than the end of the run.
             if maker.is_over() {
@@ -51,7 +52,7 @@ pub async fn fence(mut maker: Maker) {
     }
 }
 
-/// Sets the fence. Returns whether the answer confirmed it.
+/// Sets the fence. Returns whether the response confirmed it.
 async fn set(world: &World, client: &Client, number: u32, place: Place, fencing: Fencing) -> bool {
     let called_ns = now_ns();
     let Fencing { token, required } = fencing;

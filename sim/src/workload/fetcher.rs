@@ -131,7 +131,7 @@ async fn since(world: &World, client: &Client, number: u32, place: Place, time_m
     }
 }
 
-/// The append times of the records in the answer; `None` without an answer.
+/// The append times of the records in the response; `None` without a response.
 async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, fetch: Fetch) -> Option<Vec<i64>> {
     let called_ns = now_ns();
     match client.fetch(fetch).await {
@@ -162,6 +162,7 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
             if let Start::Offset(offset) = fetch.start {
                 check_failed_read(world, called_ns, failed_read(number, place, offset, &error), &error);
             }
+
             let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error else { return None };
             let asked_ns = fetch.wait.as_nanos() as u64;
             // Otherwise the record existed and was trimmed.
@@ -182,14 +183,18 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
     }
 }
 
-/// Notes the records that a client read, and returns their append times.
+/// Records the records that a client read, and returns their append times.
 pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record>) -> Vec<i64> {
     let at_ns = now_ns();
     if let Some((first, last)) = records.first().zip(records.last()) {
         let offsets = first.offset..last.offset + 1;
         world.lock().trace.event(at_ns, format!("client {client} reads offsets {offsets:?} of {place}"));
     }
-    records.iter().for_each(|record| check_record(world, client, place, record));
+
+    for record in records {
+        check_record(world, client, place, record);
+    }
+
     let mut times = Vec::new();
     let mut expected = None;
     for Record { offset, value, append_time_ms, .. } in records {

@@ -80,10 +80,15 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
     for number in 0.. {
         madsim::time::sleep(Duration::from_millis(rng.random_range(500..5_000))).await;
         let place = own.and_then(|own| world.lock().history.find((own, 0)));
-        if let Some(place) = place.filter(|_| !world.stopping()) {
+        if let Some(place) = place
+            && !world.stopping()
+        {
             work_as_the_tenant(&plan, &world, place, rng.random_range(1..=plan.nodes)).await;
         }
-        policies.iter().for_each(|policy| policy.replace(number));
+
+        for policy in &policies {
+            policy.replace(number);
+        }
         world.fired("policy_replaced");
         let until = madsim::time::Instant::now() + READ_AGAIN_MAX;
         while madsim::time::Instant::now() < until {
@@ -117,6 +122,7 @@ async fn work_as_the_tenant(plan: &Plan, world: &World, place: Place, node: u32)
     if let Ok(record) = client.topic_id(Place::DEFAULT.topic_id).consume(0).await {
         world.complain("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
     }
+
     for call in ["Consume", "ConsumeStream", "GetServers", "DescribeTopic", "SetTopic"] {
         match clock::timeout(PATIENCE, try_to(call, place.topic, None, &address(plan.site, node))).await {
             Ok(Err(refused)) if refused.code() == Code::PermissionDenied => {
@@ -141,6 +147,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
     if call.starts_with("Kafka") {
         return super::kafka::intruder::try_to(call, topic, at).await;
     }
+
     let channel = channel(at).expect("an address");
     let mut log = LogClient::new(channel.clone());
     let mut admin = AdminClient::new(channel.clone());
@@ -194,7 +201,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
     }
 }
 
-/// The first answer of a stream. A stream that ends without one is like a lost connection.
+/// The first response of a stream. A stream that ends without one is like a lost connection.
 async fn first<M>(mut answers: tonic::Streaming<M>) -> Result<(), Status> {
     answers.next().await.unwrap_or_else(|| Err(Status::unavailable("the stream ended"))).map(drop)
 }

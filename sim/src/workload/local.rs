@@ -12,7 +12,8 @@ use std::ops::Range;
 pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: usize) {
     for _ in 0..3 {
         let Some(node) = Handle::current().get_node(machine) else { return };
-        let (site, Some(place)) = (world.site(), world.busy()) else { return };
+        let site = world.site();
+        let Some(place) = world.busy() else { return };
         let noted = Produce { client: ON_THE_SPOT, ..Produce::default() };
         let (call, record) = producer::single(&world, place, bytes / 2, noted);
         // Waits long enough for the node to reconnect and learn the outcome.
@@ -32,7 +33,8 @@ pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: us
 
 /// Asks a node directly for one trim, so that a crash can hit the trim.
 pub async fn trim(world: World, number: u32, machine: NodeId, place: Place, first_offset: u64) {
-    let (Some(agent), Some(node)) = (world.agent(number), Handle::current().get_node(machine)) else { return };
+    let Some(agent) = world.agent(number) else { return };
+    let Some(node) = Handle::current().get_node(machine) else { return };
     let Some(partition) = partition(&agent, place) else { return };
     // Runs on the node's machine and ends if the machine goes down.
     let trim = node.spawn(async move { partition.trim(first_offset).await.map_err(|error| error.to_string()) });
@@ -60,10 +62,12 @@ pub async fn read_and_trim(world: World, number: u32, machine: NodeId, place: Pl
 /// Reads all records of a node that has repaired a segment since its start. No fault may be left. The reads at the end
 /// of a run are not enough: they mostly follow a restart, which opens all files again.
 pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
-    let (Some(agent), Some(node)) = (world.agent(number), Handle::current().get_node(machine)) else { return };
+    let Some(agent) = world.agent(number) else { return };
+    let Some(node) = Handle::current().get_node(machine) else { return };
     if agent.node().monitor().live_repairs().segments == 0 {
         return;
     }
+
     for partition in world.living().into_iter().filter_map(|place| partition(&agent, place)) {
         let world = world.clone();
         drop(node.spawn(async move {

@@ -44,6 +44,7 @@ impl Member {
             while now_ns() < until_ns || world.stopping() {
                 life.poll(&mut rng).await;
             }
+
             match rng.random_range(0..4) {
                 0 => world.fired("member_died"),
                 1 => {
@@ -152,8 +153,11 @@ impl Life<'_> {
                 format!("consumer {client} of group {group} gets offset {offset} of {place} a second time"),
             );
         }
+
         let taken = if rng.random_bool(0.1) { rng.random_range(0..records.len()) } else { records.len() };
-        records.get(taken).into_iter().for_each(|record| self.consumer.put_back(record));
+        if let Some(record) = records.get(taken) {
+            self.consumer.put_back(record);
+        }
         self.polled = Some((place, offset + taken as u64));
         fetcher::note(world, *client, place, records);
     }

@@ -125,7 +125,9 @@ impl MirrorMachine {
     }
 
     pub fn end(&self) {
-        self.competitor.into_iter().chain([self.id()]).for_each(|machine| Handle::current().kill(machine));
+        for machine in self.competitor.into_iter().chain([self.id()]) {
+            Handle::current().kill(machine);
+        }
     }
 }
 
@@ -201,6 +203,7 @@ impl Here {
             let outcome = Outcome::Acked { first_offset: records[0].offset, at_ns: now_ns() };
             there.calls(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
         }
+
         // The checks of the source also know the records that it has trimmed.
         let copied = copy.records.into_iter().map(|record| Record { term: 0, append_time_ms: 0, ..record });
         fetcher::note(world, MIRROR, place, copied.collect());
@@ -229,6 +232,7 @@ impl Here {
         if read_all(&source, world).await.next_offset == before.next_offset {
             return;
         }
+
         // The restored partitions end before their copies, at the same offsets, or after them.
         let places = world.lock().history.places_of(place.topic_id);
         for place in places {
@@ -237,6 +241,7 @@ impl Here {
                 let _ = source.partition(place.partition).produce(record).await;
             }
         }
+
         let options = MirrorOptions { topics: vec![place.topic.to_owned()], ends_at_end: true, ..self.options.clone() };
         let mirror = Mirror::new(cluster::find(MIRROR, restored), self.clusters().1, options);
         let ended = loop {

@@ -1,5 +1,5 @@
-//! The clients: they produce unique values, read, trim and fence, and note their calls and answers in the history. Each
-//! kind of client has its own file; [`Clients`] starts all of them.
+//! The clients: they produce unique values, read, trim and fence, and record their calls and responses in the history.
+//! Each kind of client has its own file; [`Clients`] starts all of them.
 
 mod admin;
 mod appender;
@@ -106,9 +106,12 @@ pub struct Clients {
     trimming_writers: Vec<NodeHandle>,
     kafka_producers: Vec<NodeHandle>,
     kafka_readers: Vec<NodeHandle>,
-    /// Those of [`Workload::members`](crate::plan::Workload::members), the patient ones, and those that speak Kafka's protocol.
     #[cfg(madsim)]
-    members: [Vec<NodeHandle>; 3],
+    members: Vec<NodeHandle>,
+    #[cfg(madsim)]
+    patient_members: Vec<NodeHandle>,
+    #[cfg(madsim)]
+    kafka_members: Vec<NodeHandle>,
     admin: NodeHandle,
     by_name: NodeHandle,
     copier: NodeHandle,
@@ -120,13 +123,13 @@ pub struct Clients {
 
 /// The tasks of the running clients.
 pub struct Working {
-    /// These tasks end after their last answers, once `World::stopping` is set.
+    /// These tasks end after their last responses, once `World::stopping` is set.
     writing: Vec<JoinHandle<()>>,
     reading: Vec<JoinHandle<()>>,
 }
 
 impl Working {
-    /// Waits for the last answers of all producing clients.
+    /// Waits for the last responses of all producing clients.
     pub async fn produced(&mut self) {
         for writing in self.writing.drain(..) {
             writing.await.expect("a client does not panic");
@@ -135,7 +138,44 @@ impl Working {
 
     /// Stops the reading clients.
     pub fn end(self) {
-        self.reading.iter().for_each(JoinHandle::abort);
+        for task in &self.reading {
+            task.abort();
+        }
+    }
+}
+
+/// Assigns each client the partition in which it works.
+#[derive(Clone, Copy)]
+struct Posts<'a> {
+    plan: &'a Plan,
+    world: &'a World,
+}
+
+impl Posts<'_> {
+    fn at(self, client: u32, partition: (&'static str, u32)) -> topics::Post {
+        topics::Post { client, partition, plan: self.plan.clone(), world: self.world.clone() }
+    }
+
+    fn busy(self, client: u32) -> topics::Post {
+        self.at(client, self.plan.busy())
+    }
+
+    fn anywhere(self, client: u32) -> topics::Post {
+        self.at(client, self.plan.partition_of(client))
+    }
+
+    /// The first client of a kind works in the busy partition, the others anywhere.
+    fn spread(self, client: u32) -> topics::Post {
+        if client.is_multiple_of(10) { self.busy(client) } else { self.anywhere(client) }
+    }
+
+    /// Moves the client to the default topic if the plan deletes its own.
+    fn lasting(self, mut post: topics::Post) -> topics::Post {
+        let (topic, _) = post.partition;
+        if self.plan.deletes(topic) {
+            post.partition = (Place::DEFAULT.topic, 0);
+        }
+        post
     }
 }
 
@@ -183,6 +223,10 @@ const KAFKA_READERS: u32 = 660;
 #[cfg(madsim)]
 const MEMBERS: u32 = 670;
 #[cfg(madsim)]
+const PATIENT_MEMBERS: u32 = 680;
+#[cfg(madsim)]
+const KAFKA_MEMBERS: u32 = 690;
+#[cfg(madsim)]
 const CROWD: u32 = 652;
 const KAFKA_OPERATOR: u32 = 654;
 const KAFKA_CONSUMERS: u32 = 620;
@@ -204,7 +248,7 @@ const READER: u32 = 1_000;
 
 /// The most unanswered requests in one stream.
 const IN_FLIGHT_MAX: usize = 8;
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 impl Clients {
@@ -219,6 +263,7 @@ impl Clients {
         };
         let nodes = |name, first: u32, count: u32| (first..first + count).map(|number| node(name, number)).collect();
         let workload = &plan.workload;
+
         Clients {
             producers: nodes("producer", PRODUCERS, workload.producers),
             exactly_once: nodes("exactly-once", EXACTLY_ONCE, workload.exactly_once),
@@ -237,8 +282,11 @@ impl Clients {
             kafka_producers: nodes("kafka-producer", KAFKA_PRODUCERS, workload.kafka_producers),
             kafka_readers: nodes("kafka-reader", KAFKA_READERS, workload.kafka_readers),
             #[cfg(madsim)]
-            members: [(0, workload.members), (10, workload.patient_members), (20, workload.kafka_members)]
-                .map(|(kind, count)| nodes("member", MEMBERS + kind, count)),
+            members: nodes("member", MEMBERS, workload.members),
+            #[cfg(madsim)]
+            patient_members: nodes("member", PATIENT_MEMBERS, workload.patient_members),
+            #[cfg(madsim)]
+            kafka_members: nodes("member", KAFKA_MEMBERS, workload.kafka_members),
             admin: node("admin", ADMIN),
             by_name: node("by-name", BY_NAME),
             copier: node("copier", COPIER),
@@ -252,9 +300,13 @@ impl Clients {
     /// The machines that a fault cuts off when it cuts off the clients.
     #[cfg(madsim)]
     pub fn ids(&self) -> Vec<NodeId> {
-        let of_nodes =
-            [&self.producers, &self.exactly_once, &self.appenders, &self.fencers, &self.fetchers, &self.consumers];
-        let all = of_nodes.into_iter().chain([
+        let kinds = [
+            &self.producers,
+            &self.exactly_once,
+            &self.appenders,
+            &self.fencers,
+            &self.fetchers,
+            &self.consumers,
             &self.cluster_producers,
             &self.cluster_consumers,
             &self.callers,
@@ -264,165 +316,254 @@ impl Clients {
             &self.trimming_writers,
             &self.kafka_producers,
             &self.kafka_readers,
-        ]);
-        let all = all
-            .chain([&self.late_tails])
-            .chain(&self.members)
-            .flatten()
-            .chain([&self.admin, &self.by_name, &self.copier])
-            .map(NodeHandle::id);
-        all.chain(self.backups.iter().map(|machine| machine.id)).collect()
+            &self.late_tails,
+            &self.members,
+            &self.patient_members,
+            &self.kafka_members,
+        ];
+
+        let mut ids: Vec<NodeId> = kinds.into_iter().flatten().map(NodeHandle::id).collect();
+        ids.extend([self.admin.id(), self.by_name.id(), self.copier.id()]);
+        if let Some(machine) = &self.backups {
+            ids.push(machine.id);
+        }
+        ids
     }
 
     /// Starts all clients. They work until `World::stopping` is set.
     pub fn start(&self, plan: &Plan, world: &World, policies: Vec<PolicyDisk>) -> Working {
         let mut working = Working { writing: Vec::new(), reading: Vec::new() };
-        let Working { writing, reading } = &mut working;
-        let post = |client, partition| topics::Post { client, partition, plan: plan.clone(), world: world.clone() };
-        let busy = |client| post(client, plan.busy());
-        let anywhere = |client| post(client, plan.partition_of(client));
-        // The first client of a kind works in the busy partition.
-        let spread = |client: u32| if client.is_multiple_of(10) { busy(client) } else { anywhere(client) };
-        for (client, node) in (PRODUCERS..).zip(&self.producers) {
-            // Every second producer uses a stream.
-            writing.push(match client % 2 {
-                0 => node.spawn(spread(client).write(|maker| Producer::new(maker).unary())),
-                _ => node.spawn(spread(client).write(|maker| Producer::new(maker).pipelined())),
-            });
-        }
-        for (client, node) in (EXACTLY_ONCE..).zip(&self.exactly_once) {
-            writing.push(node.spawn(spread(client).write(exactly_once::produce)));
-        }
-        for (client, node) in (APPENDERS..).zip(&self.appenders) {
-            writing.push(node.spawn(busy(client).write(appender::append)));
-        }
-        for (client, node) in (FENCERS..).zip(&self.fencers) {
-            writing.push(node.spawn(busy(client).write(fencer::fence)));
-        }
-        for (client, node) in (FETCHERS..).zip(&self.fetchers) {
-            reading.push(node.spawn(spread(client).read(fetcher::ask)));
-        }
-        for (client, node) in (CONSUMERS..).zip(&self.consumers) {
-            reading.push(node.spawn(spread(client).read(consumer::tail)));
-        }
-        for (client, node) in (CLUSTER_PRODUCERS..).zip(&self.cluster_producers) {
-            // Every second producer has many records in flight.
-            writing.push(match client % 2 {
-                0 => node.spawn(anywhere(client).write(cluster::produce)),
-                _ => node.spawn(busy(client).write(cluster::pipeline)),
-            });
-        }
-        for (client, node) in (CALLERS..).zip(&self.callers) {
-            writing.push(node.spawn(busy(client).write(cluster::callers)));
-        }
-        for (client, node) in (RESUMERS..).zip(&self.resumers) {
-            writing.push(node.spawn(anywhere(client).write(resumer::resume)));
-        }
-        for (client, node) in (CLUSTER_CONSUMERS..).zip(&self.cluster_consumers) {
-            // Every second consumer follows all partitions of its topic.
-            reading.push(match client % 2 {
-                0 => node.spawn(spread(client).read(cluster::tail)),
-                _ => node.spawn(spread(client).read(|maker| cluster::tail_topic(maker, |_| {}))),
-            });
-        }
-        if plan.workload.returning_consumer {
-            reading.push(self.admin.spawn(busy(RETURNING_CONSUMER).read(cluster::return_late)));
-        }
-        let lasting = |post: topics::Post| {
-            let stays = |(topic, _): &(&str, u32)| !plan.deletes(topic);
-            let partition = Some(post.partition).filter(stays).unwrap_or((Place::DEFAULT.topic, 0));
-            topics::Post { partition, ..post }
-        };
-        for (client, node) in (KAFKA_PRODUCERS..).zip(&self.kafka_producers) {
-            writing.push(node.spawn(lasting(spread(client)).write(kafka::producer::produce)));
-        }
-        for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
-            reading.push(node.spawn(lasting(spread(client)).read(kafka::reader::tail)));
-        }
-        if plan.workload.kafka_admin {
-            #[cfg(madsim)]
-            reading.push(self.admin.spawn(lasting(anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
-            for (topic, _) in plan.topics().into_iter().filter(|(topic, _)| plan.deletes(topic)) {
-                reading.push(self.admin.spawn(post(KAFKA_BY_ID, (topic, 0)).read(kafka::by_id::fetch)));
-            }
-        }
+        let posts = Posts { plan, world };
+
+        self.start_node_clients(posts, &mut working);
+        self.start_cluster_clients(posts, &mut working);
+        self.start_kafka_clients(posts, &mut working);
         #[cfg(madsim)]
-        {
-            if plan.limits.groups > 0 {
-                writing
-                    .push(self.admin.spawn(post(CROWD, (plan.topic_of_groups(), 0)).write(kafka::crowd::fill_groups)));
-            }
-            if plan.limits.exact_topics {
-                writing.push(self.admin.spawn(lasting(anywhere(CROWD + 1)).write(kafka::crowd::exceed_topics)));
-            }
-            if plan.workload.kafka_operator {
-                writing.push(self.admin.spawn(lasting(busy(KAFKA_OPERATOR)).write(kafka::operator::work)));
-            }
-            for client in (KAFKA_CONSUMERS..).take(plan.workload.kafka_consumers as usize) {
-                reading.push(self.admin.spawn(lasting(busy(client)).read(kafka::consumer::consume)));
-            }
-            for client in (SHORT_SESSIONS..).take(plan.workload.short_sessions as usize) {
-                reading.push(self.admin.spawn(lasting(busy(client)).read(kafka::short_session::work)));
-            }
-            let [workers, patient, kafka] = &self.members;
-            let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
-            for (client, node) in (MEMBERS..).zip(workers) {
-                reading.push(node.spawn(member(client).work(node.id(), self.reader.clone())));
-            }
-            reading.extend(workers.first().map(|_| self.admin.spawn(members::watch(plan.clone(), world.clone()))));
-            for (client, node) in (MEMBERS + 10..).zip(patient) {
-                reading.push(node.spawn(member(client).work_patiently()));
-            }
-            for (client, node) in (MEMBERS + 20..).zip(kafka) {
-                writing.push(node.spawn(lasting(spread(client)).write(kafka::member::work)));
-            }
-        }
-        for (topic, partitions) in plan.topics() {
-            writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
-            writing.push(self.admin.spawn(post(ADMIN, (topic, 0)).write(admin::retention)));
-        }
-        let old: Vec<_> = plan.partitions().into_iter().filter(|(topic, _)| plan.old_topic() == Some(topic)).collect();
-        for (client, partition) in (OLD_TOPIC..).zip(&old) {
-            writing.push(self.admin.spawn(post(client, *partition).write(|maker| Producer::new(maker).unary())));
-        }
-        reading.extend(old.first().map(|first| self.admin.spawn(post(OLD_TOPIC + 10, *first).read(fetcher::ask))));
-        for (node, partition) in (1..=plan.nodes).zip(old.iter().cycle()) {
-            let post = post(OLD_TOPIC + 10 + node, *partition);
-            reading.push(self.admin.spawn(post.read(move |maker| fetcher::read_old(maker, node))));
-        }
-        if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
-            writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));
-            if plan.topics.copier {
-                let (read, write) = resumer::copier(post(COPIER, (other, 0)), busy(COPIER));
-                reading.push(self.copier.spawn(read));
-                writing.push(self.copier.spawn(write));
-            }
-        }
+        self.start_simulated_kafka_clients(posts, &mut working);
+        #[cfg(madsim)]
+        self.start_group_members(posts, &mut working);
+        self.start_topic_clients(posts, &mut working);
         #[cfg(not(madsim))]
         drop(policies);
         #[cfg(madsim)]
-        for (client, node) in self.intruders.iter().filter(|_| !policies.is_empty()) {
-            reading.push(node.spawn(intruder::intrude(*client, plan.clone(), world.clone(), policies.clone())));
+        if !policies.is_empty() {
+            for (client, node) in &self.intruders {
+                let intruder = intruder::intrude(*client, plan.clone(), world.clone(), policies.clone());
+                working.reading.push(node.spawn(intruder));
+            }
         }
-        for (client, node) in (SLOW_TAILS..).zip(&self.slow_tails) {
-            writing.push(node.spawn(busy(client).write(slow_tail::fall_behind)));
-        }
-        for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
-            writing.push(node.spawn(busy(client).write(appender::be_refused)));
-        }
-        for (client, node) in (TRIMMING_WRITERS..).zip(&self.trimming_writers) {
-            writing.push(node.spawn(busy(client).write(trimming_writer::work)));
-        }
-        for (client, node) in (LATE..).zip(&self.late_tails) {
-            reading.push(node.spawn(spread(client).read(late::begin)));
-        }
+        self.start_edge_case_clients(posts, &mut working);
+
         #[cfg(madsim)]
         if let Some(machine) = self.backups.clone() {
-            writing.push(tokio::spawn(machine.work(plan.clone(), world.clone())));
+            working.writing.push(tokio::spawn(machine.work(plan.clone(), world.clone())));
         }
-        writing.push(self.admin.spawn(admin::trims(plan.clone(), world.clone())));
-        writing.push(self.admin.spawn(upgrader::raise(plan.clone(), world.clone())));
+        working.writing.push(self.admin.spawn(admin::trims(plan.clone(), world.clone())));
+        working.writing.push(self.admin.spawn(upgrader::raise(plan.clone(), world.clone())));
         working
+    }
+
+    /// Starts the clients that connect to one node at a time.
+    fn start_node_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        for (client, node) in (PRODUCERS..).zip(&self.producers) {
+            // Every second producer uses a stream.
+            let task = if client.is_multiple_of(2) {
+                node.spawn(posts.spread(client).write(|maker| Producer::new(maker).unary()))
+            } else {
+                node.spawn(posts.spread(client).write(|maker| Producer::new(maker).pipelined()))
+            };
+            working.writing.push(task);
+        }
+
+        for (client, node) in (EXACTLY_ONCE..).zip(&self.exactly_once) {
+            let post = posts.spread(client);
+            working.writing.push(node.spawn(post.write(exactly_once::produce)));
+        }
+
+        for (client, node) in (APPENDERS..).zip(&self.appenders) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(appender::append)));
+        }
+
+        for (client, node) in (FENCERS..).zip(&self.fencers) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(fencer::fence)));
+        }
+
+        for (client, node) in (FETCHERS..).zip(&self.fetchers) {
+            let post = posts.spread(client);
+            working.reading.push(node.spawn(post.read(fetcher::ask)));
+        }
+
+        for (client, node) in (CONSUMERS..).zip(&self.consumers) {
+            let post = posts.spread(client);
+            working.reading.push(node.spawn(post.read(consumer::tail)));
+        }
+    }
+
+    /// Starts the clients that know the whole cluster.
+    fn start_cluster_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        let plan = posts.plan;
+        for (client, node) in (CLUSTER_PRODUCERS..).zip(&self.cluster_producers) {
+            // Every second producer has many records in flight.
+            let task = if client.is_multiple_of(2) {
+                node.spawn(posts.anywhere(client).write(cluster::produce))
+            } else {
+                node.spawn(posts.busy(client).write(cluster::pipeline))
+            };
+            working.writing.push(task);
+        }
+
+        for (client, node) in (CALLERS..).zip(&self.callers) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(cluster::callers)));
+        }
+
+        for (client, node) in (RESUMERS..).zip(&self.resumers) {
+            let post = posts.anywhere(client);
+            working.writing.push(node.spawn(post.write(resumer::resume)));
+        }
+
+        for (client, node) in (CLUSTER_CONSUMERS..).zip(&self.cluster_consumers) {
+            // Every second consumer follows all partitions of its topic.
+            let task = if client.is_multiple_of(2) {
+                node.spawn(posts.spread(client).read(cluster::tail))
+            } else {
+                node.spawn(posts.spread(client).read(|maker| cluster::tail_topic(maker, |_| {})))
+            };
+            working.reading.push(task);
+        }
+        if plan.workload.returning_consumer {
+            let post = posts.busy(RETURNING_CONSUMER);
+            working.reading.push(self.admin.spawn(post.read(cluster::return_late)));
+        }
+    }
+
+    fn start_kafka_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        let plan = posts.plan;
+        for (client, node) in (KAFKA_PRODUCERS..).zip(&self.kafka_producers) {
+            let post = posts.lasting(posts.spread(client));
+            working.writing.push(node.spawn(post.write(kafka::producer::produce)));
+        }
+
+        for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
+            let post = posts.lasting(posts.spread(client));
+            working.reading.push(node.spawn(post.read(kafka::reader::tail)));
+        }
+        if plan.workload.kafka_admin {
+            #[cfg(madsim)]
+            working.reading.push(self.admin.spawn(posts.lasting(posts.anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
+            for (topic, _) in plan.topics().into_iter().filter(|(topic, _)| plan.deletes(topic)) {
+                let post = posts.at(KAFKA_BY_ID, (topic, 0));
+                working.reading.push(self.admin.spawn(post.read(kafka::by_id::fetch)));
+            }
+        }
+    }
+
+    /// Starts the Kafka clients that do not run against real processes.
+    #[cfg(madsim)]
+    fn start_simulated_kafka_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        let plan = posts.plan;
+        if plan.limits.groups > 0 {
+            let post = posts.at(CROWD, (plan.topic_of_groups(), 0));
+            working.writing.push(self.admin.spawn(post.write(kafka::crowd::fill_groups)));
+        }
+        if plan.limits.exact_topics {
+            let post = posts.lasting(posts.anywhere(CROWD + 1));
+            working.writing.push(self.admin.spawn(post.write(kafka::crowd::exceed_topics)));
+        }
+        if plan.workload.kafka_operator {
+            let post = posts.lasting(posts.busy(KAFKA_OPERATOR));
+            working.writing.push(self.admin.spawn(post.write(kafka::operator::work)));
+        }
+
+        for client in (KAFKA_CONSUMERS..).take(plan.workload.kafka_consumers as usize) {
+            let post = posts.lasting(posts.busy(client));
+            working.reading.push(self.admin.spawn(post.read(kafka::consumer::consume)));
+        }
+
+        for client in (SHORT_SESSIONS..).take(plan.workload.short_sessions as usize) {
+            let post = posts.lasting(posts.busy(client));
+            working.reading.push(self.admin.spawn(post.read(kafka::short_session::work)));
+        }
+    }
+
+    #[cfg(madsim)]
+    fn start_group_members(&self, posts: Posts<'_>, working: &mut Working) {
+        let Posts { plan, world } = posts;
+        let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
+        for (client, node) in (MEMBERS..).zip(&self.members) {
+            working.reading.push(node.spawn(member(client).work(node.id(), self.reader.clone())));
+        }
+        if !self.members.is_empty() {
+            working.reading.push(self.admin.spawn(members::watch(plan.clone(), world.clone())));
+        }
+
+        for (client, node) in (PATIENT_MEMBERS..).zip(&self.patient_members) {
+            working.reading.push(node.spawn(member(client).work_patiently()));
+        }
+
+        for (client, node) in (KAFKA_MEMBERS..).zip(&self.kafka_members) {
+            let post = posts.lasting(posts.spread(client));
+            working.writing.push(node.spawn(post.write(kafka::member::work)));
+        }
+    }
+
+    /// Starts the clients that manage topics, use the old topic, or work across topics.
+    fn start_topic_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        let Posts { plan, world } = posts;
+        for (topic, partitions) in plan.topics() {
+            working.writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
+            let post = posts.at(ADMIN, (topic, 0));
+            working.writing.push(self.admin.spawn(post.write(admin::retention)));
+        }
+
+        let old: Vec<_> = plan.partitions().into_iter().filter(|(topic, _)| plan.old_topic() == Some(topic)).collect();
+        for (client, partition) in (OLD_TOPIC..).zip(&old) {
+            let post = posts.at(client, *partition);
+            working.writing.push(self.admin.spawn(post.write(|maker| Producer::new(maker).unary())));
+        }
+        if let Some(first) = old.first() {
+            let post = posts.at(OLD_TOPIC + 10, *first);
+            working.reading.push(self.admin.spawn(post.read(fetcher::ask)));
+        }
+
+        for (node, partition) in (1..=plan.nodes).zip(old.iter().cycle()) {
+            let post = posts.at(OLD_TOPIC + 10 + node, *partition);
+            working.reading.push(self.admin.spawn(post.read(move |maker| fetcher::read_old(maker, node))));
+        }
+
+        if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
+            working.writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));
+            if plan.topics.copier {
+                let (read, write) = resumer::copier(posts.at(COPIER, (other, 0)), posts.busy(COPIER));
+                working.reading.push(self.copier.spawn(read));
+                working.writing.push(self.copier.spawn(write));
+            }
+        }
+    }
+
+    /// Starts the clients that fall behind, are refused, trim their own records, or start late.
+    fn start_edge_case_clients(&self, posts: Posts<'_>, working: &mut Working) {
+        for (client, node) in (SLOW_TAILS..).zip(&self.slow_tails) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(slow_tail::fall_behind)));
+        }
+
+        for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(appender::be_refused)));
+        }
+
+        for (client, node) in (TRIMMING_WRITERS..).zip(&self.trimming_writers) {
+            let post = posts.busy(client);
+            working.writing.push(node.spawn(post.write(trimming_writer::work)));
+        }
+
+        for (client, node) in (LATE..).zip(&self.late_tails) {
+            let post = posts.spread(client);
+            working.reading.push(node.spawn(post.read(late::begin)));
+        }
     }
 
     /// Produces a record in each partition but the busy one.
@@ -443,17 +584,22 @@ impl Clients {
             (caller, topic.partitions[place.partition as usize].next_offset)
         });
         let (caller, end) = described.await.expect("a client does not panic");
+
         let waiting = self.admin.spawn(reader::wait_at_the_end(caller, world.clone(), end));
         // The reader is almost always waiting before the record arrives.
         madsim::time::sleep(Duration::from_millis(300)).await;
-        (self.produce_one(plan, world, place).await, waiting.await.expect("a client does not panic"))
+
+        let produce = self.produce_one(plan, world, place).await;
+        let woken = waiting.await.expect("a client does not panic");
+        (produce, woken)
     }
 
     async fn produce_one(&self, plan: &Plan, world: &World, place: Place) -> Produce {
         let (call, record) = producer::single(world, place, 0, Produce { client: READER, ..Produce::default() });
         let mut caller = Caller::new(plan, READER).at(place);
         let producing = self.reader.spawn(async move { caller.client().produce(vec![record]).await });
-        answered(world, READER, call, &producing.await.expect("the reader does not panic"));
+        let response = producing.await.expect("the reader does not panic");
+        answered(world, READER, call, &response);
         world.lock().history[call].clone()
     }
 
@@ -467,7 +613,9 @@ impl Clients {
                 admin::keep_everything(caller).await;
             })
         };
-        for freed in join_all(world.living().into_iter().filter(|place| place.partition == 0).map(free)).await {
+
+        let first_partitions = world.living().into_iter().filter(|place| place.partition == 0);
+        for freed in join_all(first_partitions.map(free)).await {
             freed.expect("a client does not panic");
         }
     }
@@ -489,16 +637,18 @@ impl Clients {
 
     #[cfg(madsim)]
     pub async fn inspect(&self, plan: &Plan, world: &World, node: u32) {
-        self.reader
-            .spawn(inspector::inspect(plan.clone(), world.clone(), node))
-            .await
-            .expect("the reader does not panic");
+        let task = inspector::inspect(plan.clone(), world.clone(), node);
+        self.reader.spawn(task).await.expect("the reader does not panic");
     }
 
     /// Starts a new cluster from a backup, if this run has backups.
     #[cfg(madsim)]
     pub async fn restore_cluster(&self, plan: &Plan, world: &World) -> Option<restored::RestoredCluster> {
-        restored::start(self.backups.as_ref().filter(|_| plan.site == 0)?, plan, world).await
+        if plan.site != 0 {
+            return None;
+        }
+        let backups = self.backups.as_ref()?;
+        restored::start(backups, plan, world).await
     }
 
     /// Restores the last backup, if this run has any.
@@ -513,10 +663,8 @@ impl Clients {
     #[cfg(madsim)]
     pub async fn group_catches_up(&self, plan: &Plan, world: &World, pause_max: Duration) {
         if plan.workload.members > 0 {
-            self.reader
-                .spawn(members::caught_up(plan.clone(), world.clone(), pause_max))
-                .await
-                .expect("the reader does not panic");
+            let task = members::caught_up(plan.clone(), world.clone(), pause_max);
+            self.reader.spawn(task).await.expect("the reader does not panic");
         }
     }
 
@@ -536,7 +684,7 @@ fn refusal(error: &Error) -> Option<&ApiError> {
     }
 }
 
-/// Whether the log has forgotten the producer. Such a client begins anew with another id.
+/// Whether the log has forgotten the producer. Such a client starts over with another id.
 fn is_forgotten(world: &World, error: &Error) -> bool {
     let Some(ApiError::ProducerForgotten { .. }) = refusal(error) else { return false };
     world.fired("producer_forgotten");
@@ -546,7 +694,7 @@ fn is_forgotten(world: &World, error: &Error) -> bool {
     true
 }
 
-/// Whether the error says that the partition does not exist. Notes such an answer.
+/// Whether the error says that the partition does not exist. Records such a response.
 fn is_gone(world: &World, client: u32, place: Place, error: &Error) -> bool {
     use ApiError::{TopicDeleted, UnknownPartition, UnknownTopic};
     let Some(TopicDeleted { .. } | UnknownTopic { .. } | UnknownPartition { .. }) = refusal(error) else {
@@ -582,7 +730,7 @@ fn client_with(site: u32, node: u32, options: Options) -> Client {
     Client::connect_with(&address(site, node), options).expect("an address")
 }
 
-/// Notes the answer to a call.
+/// Records the response to a call.
 fn said(world: &World, client: u32, place: Place, called_ns: u64, said: Said) {
     world.verify("linearizable", format_args!("client {client} asked for {} of {place}", said.question()), |model| {
         model.partition(place)?.check_response(called_ns, &said)

@@ -73,7 +73,8 @@ impl Maker {
         let records = values.iter().map(record).collect();
         let called_ns = now_ns();
         self.world.event(format!("producer {} calls with {count} records, {} so far", self.client, self.made));
-        (self.world.calls(self.place, Produce { client: self.client, values, called_ns, ..noted }), records)
+        let call = self.world.calls(self.place, Produce { client: self.client, values, called_ns, ..noted });
+        (call, records)
     }
 
     /// The unique beginning of the next value.
@@ -98,12 +99,12 @@ impl Maker {
     }
 }
 
-/// Clients go on for a while after a deletion, so that their calls meet the topic's namesake.
+/// Clients continue for a while after a deletion, so that their calls meet the topic's namesake.
 pub fn is_long_deleted(world: &World, place: Place) -> bool {
     world.lock().history.deleted_ns(place.topic_id).is_some_and(|at_ns| now_ns() > at_ns + 400_000_000)
 }
 
-/// Notes a call with one record of at least `bytes` bytes, for a client without a [`Maker`].
+/// Records a call with one record of at least `bytes` bytes, for a client without a [`Maker`].
 pub fn single(world: &World, place: Place, bytes: usize, noted: Produce) -> (CallId, Record) {
     let number = world.lock().history[place].produces.len();
     let mut value = format!("{}.{number} to {place}:", noted.client).into_bytes();
@@ -129,12 +130,12 @@ impl Producer {
             let (call, records) = maker.call(Produce::default());
             let client = caller.client().clone();
             let forwarded = maker.world.is_follower(caller.node());
-            let answer = client.produce(records).await;
-            if forwarded && answer.is_ok() && maker.world.is_follower(caller.node()) {
+            let response = client.produce(records).await;
+            if forwarded && response.is_ok() && maker.world.is_follower(caller.node()) {
                 maker.world.fired("forwarded_produce");
             }
-            answered(&maker.world, maker.client, call, &answer);
-            if answer.is_err() {
+            answered(&maker.world, maker.client, call, &response);
+            if response.is_err() {
                 caller.failed();
                 maker.back_off().await;
             }
@@ -147,19 +148,19 @@ impl Producer {
         while !maker.is_over() {
             maker.back_off().await;
             let opened = caller.fresh().produce_stream().await;
-            let Ok((mut requests, mut answers)) = opened else {
+            let Ok((mut requests, mut responses)) = opened else {
                 caller.failed();
                 continue;
             };
             let (called, mut calls) = mpsc::unbounded_channel();
             let world = maker.world.clone();
             let client = maker.client;
-            // Answers come in the order of the calls. After an error, the outcome of the remaining calls is unknown.
+            // Responses come in the order of the calls. After an error, the outcome of the remaining calls is unknown.
             let answering = tokio::spawn(async move {
                 while let Some(call) = calls.recv().await {
-                    let Some(answer) = answers.next().await else { return };
-                    answered(&world, client, call, &answer);
-                    if answer.is_err() {
+                    let Some(response) = responses.next().await else { return };
+                    answered(&world, client, call, &response);
+                    if response.is_err() {
                         return;
                     }
                 }
@@ -180,25 +181,47 @@ impl Producer {
                     }
                 }
             }
-            drop((requests, called));
+            drop(requests);
+            drop(called);
             caller.failed();
             answering.await.expect("it does not panic");
         }
     }
 }
 
-pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlog_client::Produced, Error>) {
-    let outcome = match answer {
+pub fn answered(world: &World, client: u32, call: CallId, response: &Result<seedlog_client::Produced, Error>) {
+    let outcome = match response {
         Ok(produced) => Outcome::Acked { first_offset: produced.first_offset, at_ns: now_ns() },
         Err(error) if error.outcome() == Certainty::NotWritten => Outcome::Refused,
         Err(_) => Outcome::Unknown,
     };
-    let offsets =
-        answer.iter().map(|it| format!(", offsets {}..{}", it.first_offset, it.first_offset + u64::from(it.count)));
-    world.event(format!("producer {client} call {call}: {answer:?}{}", offsets.collect::<String>()));
+    let offsets = match response {
+        Ok(it) => format!(", offsets {}..{}", it.first_offset, it.first_offset + u64::from(it.count)),
+        Err(_) => String::new(),
+    };
+    world.event(format!("producer {client} call {call}: {response:?}{offsets}"));
+
+    check_response(world, client, call, response);
+    if let Ok(produced) = response {
+        check_ack(world, client, call, produced.first_offset);
+    }
+
+    let earlier = world.lock().history[call].outcome.clone();
+    match (earlier, response) {
+        (Outcome::Acked { first_offset, .. }, Ok(again)) if again.first_offset != first_offset => {
+            let what = format!("call {call} of client {client} was acked at {first_offset}, and again: {again:?}");
+            world.complain("exactly once", what);
+        }
+        (Outcome::Acked { .. }, _) => {}
+        _ => world.lock().history[call].outcome = outcome,
+    }
+}
+
+/// Checks that the response fits the call, and counts rare refusals.
+fn check_response(world: &World, client: u32, call: CallId, response: &Result<seedlog_client::Produced, Error>) {
     let place = call.place;
     let count = world.lock().history[call].values.len();
-    match answer {
+    match response {
         Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {
             world.complain("topics", format!("call {call} of client {client} went elsewhere: {produced:?}"));
         }
@@ -220,18 +243,6 @@ pub fn answered(world: &World, client: u32, call: CallId, answer: &Result<seedlo
             }
         }
         _ => {}
-    }
-    if let Ok(produced) = answer {
-        check_ack(world, client, call, produced.first_offset);
-    }
-    let earlier = world.lock().history[call].outcome.clone();
-    match (earlier, answer) {
-        (Outcome::Acked { first_offset, .. }, Ok(again)) if again.first_offset != first_offset => {
-            let what = format!("call {call} of client {client} was acked at {first_offset}, and again: {again:?}");
-            world.complain("exactly once", what);
-        }
-        (Outcome::Acked { .. }, _) => {}
-        _ => world.lock().history[call].outcome = outcome,
     }
 }
 

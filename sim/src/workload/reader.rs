@@ -61,7 +61,7 @@ async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): 
     world.history[place].last = last.collect();
 }
 
-/// Reads the copy of the log that real node `number` has. A node answers reads from its own copy.
+/// Reads the copy of the log that real node `number` has. A node serves reads from its own copy.
 #[cfg(not(madsim))]
 pub async fn read_copy(plan: &Plan, world: &World, number: u32) {
     for place in world.living() {
@@ -78,7 +78,7 @@ pub async fn read_copy(plan: &Plan, world: &World, number: u32) {
     }
 }
 
-/// Reads these offsets. Returns the first that is not trimmed, and the records with the times of their answers.
+/// Reads these offsets. Returns the first that is not trimmed, and the records with the times of their responses.
 async fn read(
     caller: &mut Caller,
     world: &World,
@@ -94,7 +94,9 @@ async fn read(
         let fetch = Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO };
         match caller.client().fetch(fetch).await {
             Ok(records) => {
-                records.iter().for_each(|record| fetcher::check_record(world, READER, place, record));
+                for record in &records {
+                    fetcher::check_record(world, READER, place, record);
+                }
                 read.extend(records.into_iter().map(|record| (record, now_ns())));
             }
             Err(error) => match error.out_of_range() {

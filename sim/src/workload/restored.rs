@@ -1,5 +1,5 @@
-//! A cluster of one node that begins with a backup, while the first cluster goes on. No history describes it, so it also
-//! takes the two billion records after which a sequence wraps.
+//! A cluster of one node that begins with a backup, while the first cluster continues. No history describes it, so it
+//! also takes the two billion records after which a sequence wraps.
 
 use super::*;
 use crate::machine::{agent_config, name};

@@ -1,4 +1,4 @@
-//! Clients that stop in the middle of their input again and again, and begin anew with a stored producer id, as
+//! Clients that stop in the middle of their input again and again, and start over with a stored producer id, as
 //! `seedlog produce --resume` does. Requests of earlier runs may still arrive. Each record must be in the log exactly
 //! once, in order and without a gap.
 
@@ -65,6 +65,7 @@ async fn work(mut maker: Maker, next: impl Fn(&mut Maker, Produce) -> Option<(Ca
             let noted = Produce { sequence: Some(sequence), in_order: Some(life), life, ..Produce::default() };
             stored.input.extend(next(&mut maker, noted));
         }
+
         let Err(error) = run(&mut maker, &cluster, stored, count).await else { continue };
         maker.world.event(format!("client {} ends a run: {error}", maker.client));
         is_gone(&maker.world, maker.client, maker.place, &error);
@@ -93,10 +94,12 @@ async fn run(maker: &mut Maker, cluster: &Cluster, stored: &mut Stored, count: u
             maker.pause().await;
         }
     }
+
     // An interrupted run does not wait for all results, or does not store them.
     if maker.rng.random_bool(0.4) && !maker.is_over() {
         deliveries.truncate(maker.rng.random_range(0..=count / 2));
     }
+
     let stores = maker.rng.random_bool(0.8);
     for (call, delivery) in deliveries {
         match delivery.await {

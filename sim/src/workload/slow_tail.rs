@@ -20,6 +20,7 @@ pub async fn fall_behind(mut maker: Maker) {
         if maker.is_over() || written.len() == BATCHES {
             break;
         }
+
         let (call, records) = maker.call_with(BATCH_RECORDS, Produce::default());
         let answer = caller.client().produce(records).await;
         answered(&world, number, call, &answer);
@@ -31,7 +32,9 @@ pub async fn fall_behind(mut maker: Maker) {
             madsim::time::sleep(Duration::from_secs(1)).await;
         }
     }
-    let (Some(mut next), Some(last)) = (written.first().copied(), written.last()) else { return };
+
+    let Some(mut next) = written.first().copied() else { return };
+    let Some(last) = written.last() else { return };
     let end = last + u64::from(BATCH_RECORDS);
     while next < end && !maker.is_over() {
         let count = maker.rng.random_range(600..1_200).min(end - next);

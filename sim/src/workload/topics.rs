@@ -14,6 +14,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
     if name == DEFAULT_TOPIC {
         return;
     }
+
     let mut rng = keyed(plan.seed, &["topics".into()]);
     let mut caller = Caller::new(&plan, ADMIN);
     loop {
@@ -26,6 +27,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
         if !plan.deletes(name) {
             return;
         }
+
         let until_ns = now_ns() + pause(plan.topics.life_ms_mean, &mut rng).as_nanos() as u64;
         while now_ns() < until_ns && !world.stopping() {
             madsim::time::sleep(POLL_EVERY).await;
@@ -39,6 +41,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
             let client = Caller::of(&plan, node).fresh();
             drop(tokio::spawn(by_name::read(world.clone(), client, name, partitions - 1)));
         }
+
         // Meanwhile, a write may create the topic.
         if rng.random_bool(0.3) {
             madsim::time::sleep(pause(400, &mut rng)).await;
@@ -98,9 +101,9 @@ impl Post {
         let mut done = None;
         while !self.world.stopping() && (done.is_none() || self.plan.deletes(self.partition.0)) {
             let found = self.world.lock().history.find(self.partition);
-            match found.filter(|_| found != done) {
-                Some(place) => work(Maker::new(self.client, place, &self.plan, &self.world)).await,
-                None => madsim::time::sleep(POLL_EVERY).await,
+            match found {
+                Some(place) if found != done => work(Maker::new(self.client, place, &self.plan, &self.world)).await,
+                _ => madsim::time::sleep(POLL_EVERY).await,
             }
             done = found.or(done);
         }

@@ -27,6 +27,7 @@ pub async fn work(mut maker: Maker) {
                 break;
             }
         }
+
         let kept = RECORDS_OF_A_SEGMENT + maker.rng.random_range(1..=RECORDS_OF_A_SEGMENT);
         let first_offset = world.lock().history[place].acked_next_offset().saturating_sub(kept);
         let trim = async { caller.client().trim(first_offset).await.map_err(|error| error.to_string()) };

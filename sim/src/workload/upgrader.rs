@@ -11,6 +11,7 @@ pub async fn raise(plan: Plan, world: World) {
     if !plan.to_next_version {
         return;
     }
+
     let mut rng = keyed(plan.seed, &["upgrader".into()]);
     let mut caller = Caller::new(&plan, ADMIN);
     // Once the level is raised, a node can neither go back to the older version nor join with it. So the operator waits
@@ -22,6 +23,7 @@ pub async fn raise(plan: Plan, world: World) {
     if plan.faults.iter().any(|planned| needs_old_nodes(&planned.fault)) {
         madsim::time::sleep(Duration::from_millis(plan.trouble_ms)).await;
     }
+
     while !world.stopping() {
         madsim::time::sleep(pause(400, &mut rng)).await;
         if !try_to_raise(&mut caller, &world).await {

@@ -1,11 +1,11 @@
-//! A producer that has as many unanswered batches as it may have, because all answers are lost.
+//! A producer that has as many unanswered batches as it may have, because all responses are lost.
 
 use super::*;
 use seedlog_client::{Delivery, IN_FLIGHT_MAX as WINDOW_MAX, Producer, ProducerOptions};
 use tokio::sync::{mpsc, oneshot};
 
 /// Starts the producer on a client's machine. The producer sends one record, and tells `connected` when it has the
-/// answer. When `cut` says that no more answers arrive, the producer fills its window.
+/// response. When `cut` says that no more responses arrive, the producer fills its window.
 pub fn fill_window(
     world: &World,
     plan: &Plan,
@@ -19,7 +19,7 @@ pub fn fill_window(
     let plan = plan.clone();
     drop(node.spawn(async move {
         let producer = cluster::find_at(WINDOW, &plan, place).producer(ProducerOptions {
-            // Each record is a full batch, so the producer sends it without waiting for earlier answers.
+            // Each record is a full batch, so the producer sends it without waiting for earlier responses.
             batch_records_max: 1,
             delivery_timeout: 2 * PATIENCE,
             ..ProducerOptions::default()
@@ -33,6 +33,7 @@ pub fn fill_window(
         if is_in_the_log.is_err() || connected.send(()).is_err() || cut.await.is_err() {
             return;
         }
+
         for sequence in 1..=WINDOW_MAX as u64 {
             let Some(delivery) = send(&world, &producer, place, life, sequence).await else { break };
             // The receiver is below.

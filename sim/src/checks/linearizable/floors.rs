@@ -1,17 +1,17 @@
-//! What an answer says about the log holds for every later call. The log's start and end never go back. A record
-//! produced after an answer is behind the end that the answer named. A confirmed fencing token keeps older tokens out.
-//! A read from a time starts at the first record of that time.
+//! What a response says about the log holds for every later call. The log's start and end never go back. A record
+//! produced after a response is behind the end that the response named. A confirmed fencing token keeps older tokens
+//! out. A read from a time starts at the first record of that time.
 
 use crate::history::{History, Outcome, Produce, Said, Violation, show};
 use std::collections::BTreeMap;
 
-/// For each time, the smallest value that a later answer may have.
+/// For each time, the smallest value that a later response may have.
 struct Floor {
     known: BTreeMap<u64, u64>,
 }
 
 impl Floor {
-    /// `known` has pairs of (time of the answer, value), in any order.
+    /// `known` has pairs of (time of the response, value), in any order.
     fn new(mut known: Vec<(u64, u64)>) -> Floor {
         known.sort_unstable();
         let mut least = 0;
@@ -22,7 +22,7 @@ impl Floor {
         Floor { known: rising.collect() }
     }
 
-    /// The smallest value that the answer to a call made at `called_ns` may have.
+    /// The smallest value that the response to a call made at `called_ns` may have.
     fn before(&self, called_ns: u64) -> u64 {
         self.known.range(..called_ns).next_back().map_or(0, |(_, least)| *least)
     }
@@ -34,6 +34,12 @@ pub fn check(history: &History) -> Result<(), Violation> {
     let confirmed = history.fences.iter().filter_map(|fence| Some((fence.returned_ns?, fence.token)));
     let tokens = Floor::new(confirmed.collect());
 
+    check_acknowledged(history, &ends, &tokens)?;
+    check_final_log(history, &ends)?;
+    check_other_calls(history, &starts, &ends, &tokens)
+}
+
+fn check_acknowledged(history: &History, ends: &Floor, tokens: &Floor) -> Result<(), Violation> {
     for (offset, produce) in history.acked() {
         let least = ends.before(produce.called_ns);
         if offset < least {
@@ -56,7 +62,11 @@ pub fn check(history: &History) -> Result<(), Violation> {
             return violation(what, produce);
         }
     }
-    // An unanswered produce may be in the log or not. If it is, the same rule holds.
+    Ok(())
+}
+
+/// An unanswered produce may be in the log or not. If it is, it follows the records that were there when it was sent.
+fn check_final_log(history: &History, ends: &Floor) -> Result<(), Violation> {
     let by_value = history.by_value();
     for seen in &history.last {
         let Some((call, 0)) = by_value.get(seen.value.as_slice()) else { continue };
@@ -70,6 +80,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
             return violation(what, produce);
         }
     }
+    Ok(())
+}
+
+fn check_other_calls(history: &History, starts: &Floor, ends: &Floor, tokens: &Floor) -> Result<(), Violation> {
     for call in &history.calls {
         let fail = |what| Err(Violation { check: "linearizable", what, at_ns: Some(call.returned_ns) });
         let end = ends.before(call.called_ns);
@@ -88,9 +102,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
                 ));
             }
             Said::FencedBy { token } => {
-                let set =
-                    |fence: &&crate::history::FenceCall| fence.token == token && fence.called_ns < call.returned_ns;
-                if token < tokens.before(call.called_ns) || token > 0 && history.fences.iter().find(set).is_none() {
+                let is_outdated = token < tokens.before(call.called_ns);
+                let was_set =
+                    history.fences.iter().any(|fence| fence.token == token && fence.called_ns < call.returned_ns);
+                if is_outdated || (token > 0 && !was_set) {
                     return fail(format!("client {} was told of fencing token {token}", call.client));
                 }
             }
@@ -149,6 +164,7 @@ fn since(history: &History, time_ms: i64, found: Option<u64>, next: u64) -> Resu
             time_of(offset)
         ));
     }
+
     let before = found.unwrap_or(next).checked_sub(1);
     if let Some(time) = before.and_then(time_of)
         && time >= time_ms

@@ -1,5 +1,5 @@
-//! Checks that all answers together are possible for one log whose clients take turns. [`floors`] gives the smallest
-//! value that each answer may have, and explains a violation. [`search`] looks for a valid order of the calls.
+//! Checks that all responses together are possible for one log whose clients take turns. [`floors`] gives the smallest
+//! value that each response may have, and explains a violation. [`search`] looks for a valid order of the calls.
 
 mod floors;
 mod search;

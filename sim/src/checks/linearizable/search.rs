@@ -1,5 +1,5 @@
-//! Searches with porcupine for an order of all calls in which every answer is right. Each call takes effect at one
-//! moment between its start and its answer.
+//! Searches with porcupine for an order of all calls in which every response is right. Each call takes effect at one
+//! moment between its start and its response.
 //!
 //! After heal the order of the log is known and does not change, so each append has a known place. An unanswered append
 //! that is in the log took effect at some time after it was sent, perhaps long after its client gave up; one that is
@@ -8,9 +8,9 @@
 //! be appended at any time.
 //!
 //! Before the search, [`narrowed`] shortens the time span of each call. An append comes after the appends before it in
-//! the log were sent, and before those behind it were answered. It also comes before any answer that includes its
-//! offset, and after any call whose answer excludes it. Without this step, calls that hang for seconds overlap with all
-//! others, and the search tries every order of them.
+//! the log were sent, and before those behind it were answered. It also comes before any response that includes its
+//! offset, and after any call whose response excludes it. Without this step, calls that hang for seconds overlap with
+//! all others, and the search tries every order of them.
 
 use crate::history::{History, Outcome, Said, Violation};
 use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
@@ -21,14 +21,14 @@ use std::time::Duration;
 /// Far more than any history has needed. If the search takes longer, the check fails as undecided.
 const SEARCH_MAX: Duration = Duration::from_secs(60);
 
-/// What a call did, or the answer that it got.
+/// What a call did, or the response that it got.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op {
     /// Appended `count` records at offset `at`.
     Append { at: u64, count: u64 },
-    /// The answer named `next` as the end of the log.
+    /// The response named `next` as the end of the log.
     End { next: u64 },
-    /// The answer had the record at this offset.
+    /// The response had the record at this offset.
     Hit { offset: u64 },
 }
 
@@ -77,7 +77,7 @@ fn search(operations: &[Operation<Log>]) -> CheckResult {
 /// Shortens each call to the time in which it can have taken effect; `None` if one call has no such time.
 fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
     let mut appends: Vec<(u64, u64, i64, i64)> = Vec::new();
-    // For each offset: when an answer first showed that it exists, and when a call last showed that it did not exist
+    // For each offset: when a response first showed that it exists, and when a call last showed that it did not exist
     // yet.
     let (mut there, mut missing): (BTreeMap<u64, i64>, BTreeMap<u64, i64>) = Default::default();
     let mut was_there = |offset: u64, at: i64| {
@@ -136,7 +136,7 @@ fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
     operations.iter().map(narrow).collect()
 }
 
-/// Finds the first answer after which no valid order is left.
+/// Finds the first response after which no valid order is left.
 fn explain(operations: &[Operation<Log>]) -> String {
     let mut returns: Vec<i64> = operations.iter().map(|operation| operation.return_time).collect();
     returns.sort_unstable();
@@ -158,13 +158,13 @@ fn explain(operations: &[Operation<Log>]) -> String {
     )
 }
 
-/// The history at that time: without later calls and later answers.
+/// The history at that time: without later calls and later responses.
 fn until(operations: &[Operation<Log>], now: i64) -> Vec<Operation<Log>> {
     let made = operations.iter().filter(|operation| operation.call_time <= now);
     let known = made.filter_map(|operation| match (&operation.op, operation.return_time <= now) {
         (_, true) => Some(operation.clone()),
         (Op::Append { .. }, false) => Some(Operation { return_time: i64::MAX, ..operation.clone() }),
-        // A call that has no answer yet may still get another one.
+        // A call that has no response yet may still get another one.
         (_, false) => None,
     });
     known.collect()
@@ -197,9 +197,11 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
         taken.insert(*at, count);
         operations.push(operation(produce.client, produce.called_ns, returned_ns, Op::Append { at: *at, count }));
     }
+
     for seen in history.seen.iter().chain(&history.reads) {
         hit(seen.offset, seen.at_ns, seen.client);
     }
+
     for call in &history.calls {
         let op = match call.said {
             Said::Range { next, .. } | Said::Next { next } | Said::Since { found: None, next, .. } => Op::End { next },
@@ -211,6 +213,7 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
         };
         operations.push(operation(call.client, call.called_ns, call.returned_ns, op));
     }
+
     // Gaps: offsets of which no known call is the owner.
     let mut next = 0;
     let mut gaps = Vec::new();

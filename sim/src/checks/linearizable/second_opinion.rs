@@ -41,7 +41,7 @@ impl SequentialSpec for Log {
     }
 }
 
-/// One call of one client: its start, its answer, and both times.
+/// One call of one client: its start, its response, and both times.
 #[derive(Clone, Debug)]
 struct Made {
     thread: u32,
@@ -72,12 +72,13 @@ fn run(rng: &mut ChaCha12Rng) -> (Vec<Made>, Log) {
         if gone[thread] {
             continue;
         }
+
         let op = match rng.random_range(0..3) {
             0 => Op::End,
             1 => Op::Read(rng.random_range(0..3)),
             _ => Op::Append(value),
         };
-        // A client that gets no answer stops.
+        // A client that gets no response stops.
         let lost = matches!(op, Op::Append(_)) && rng.random_bool(0.25);
         gone[thread] = lost;
         let happens = !lost || rng.random_bool(0.5);
@@ -102,6 +103,7 @@ fn theirs(made: &[Made], log: &Log) -> bool {
             tester.on_invoke(*thread, op.clone()).unwrap();
         }
     }
+
     // Our checker knows the final log, so the other checker reads it, too.
     for at in 0..=log.0.len() {
         tester.on_invoke(99, Op::Read(at)).unwrap().on_return(99, Ret::Value(log.0.get(at).copied())).unwrap();
@@ -146,6 +148,7 @@ fn ours(made: &[Made], log: &Log) -> bool {
         let returned_ns = returned.expect("only appends are lost");
         history.calls.push(Call { client: *thread, called_ns: *called, returned_ns, said });
     }
+
     // The search ignores values. These two checks compare them.
     let others = [acked_survives::check, one_truth::check];
     others.iter().all(|check| check(&history).is_ok()) && search::check(&history).is_ok()
@@ -178,13 +181,14 @@ fn both_agree_on_a_history_that_was_changed() {
         if made.is_empty() {
             continue;
         }
+
         let at = rng.random_range(0..made.len());
         match rng.random_range(0..3) {
             0 => match &mut made[at].ret {
                 Ret::At(at) => *at = (*at + rng.random_range(0..3)).saturating_sub(1),
                 Ret::Value(_) => continue,
             },
-            // Moves a start or an answer to another time, but never into another call of the same client.
+            // Moves a start or a response to another time, but never into another call of the same client.
             1 => {
                 let thread = made[at].thread;
                 let called = made[at].called;
@@ -198,6 +202,7 @@ fn both_agree_on_a_history_that_was_changed() {
                 made[at].returned = first.map(|returned| rng.random_range(called + 1..=returned.max(called + 1)));
             }
         }
+
         let theirs = theirs(&made, &log);
         let ours = ours(&made, &log);
         assert_eq!(theirs, ours, "{made:#?} {log:?}");

@@ -117,6 +117,7 @@ fn measure(bug: &Bug, program: &Path, args: &BugsArgs) -> Result<Row, String> {
         counts.push(caught.as_ref().map(|_| tried));
         checks.extend(caught);
     }
+
     let faults_left = match first.filter(|_| args.shrink) {
         None => None,
         Some(seed) => {

@@ -53,7 +53,9 @@ impl Switched {
                 next.is_fixed = line.contains("const fn ");
             }
             next.is_fixed |= line.contains("-> impl ");
-            end = end.filter(|_| !line.ends_with(";\n") && !line.ends_with("}\n"));
+            if line.ends_with(";\n") || line.ends_with("}\n") {
+                end = None;
+            }
             is_in_body = end.is_some() && line.ends_with("{\n");
         }
         Switched { functions, rest: next.head + &*next.body }
@@ -88,9 +90,12 @@ impl Switched {
     }
 
     pub fn source(&self) -> String {
-        let function = |Function { head, body, branches, added, .. }: &Function| match branches.is_empty() {
-            true => format!("{added}{head}{body}"),
-            false => format!("{added}{head}{branches}{{\n{body}}}\n"),
+        let function = |Function { head, body, branches, added, .. }: &Function| {
+            if branches.is_empty() {
+                format!("{added}{head}{body}")
+            } else {
+                format!("{added}{head}{branches}{{\n{body}}}\n")
+            }
         };
         self.functions.iter().map(function).collect::<String>() + &*self.rest
     }

@@ -34,11 +34,13 @@ impl Tree {
         for directory in [&path, &target] {
             std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
         }
+
         let built = root.join("target/sim");
         if is_new && built.exists() {
             // Reuses the built dependencies, which saves minutes.
             run("cp", &target, &["-a".as_ref(), built.as_os_str(), ".".as_ref()])?;
         }
+
         let link = path.join("target");
         if !link.is_symlink() {
             std::os::unix::fs::symlink("../target", &link).map_err(|error| format!("{}: {error}", link.display()))?;
@@ -64,9 +66,9 @@ impl Tree {
                 changes.push(original.change(&variant.name, patched).map(|change| (file.clone(), original, change)));
             }
             if let Some(changes) = changes.into_iter().collect::<Option<Vec<_>>>() {
-                changes
-                    .into_iter()
-                    .for_each(|(file, original, change)| files.entry(file).or_insert(original).add(change));
+                for (file, original, change) in changes {
+                    files.entry(file).or_insert(original).add(change);
+                }
                 switched.insert(variant.name.clone());
             }
         }
@@ -80,7 +82,10 @@ impl Tree {
         let scratch = scratch.path();
         let text = read(patch)?;
         let files: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
-        files.iter().try_for_each(|file| copy(&self.root.join(file), &scratch.join(file)))?;
+        for file in &files {
+            copy(&self.root.join(file), &scratch.join(file))?;
+        }
+
         // Without a repository of its own, git would apply the patch to a surrounding one.
         git(scratch, &["init", "--quiet"])?;
         run("git", scratch, &["apply".as_ref(), patch.as_os_str()])?;

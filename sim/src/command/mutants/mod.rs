@@ -1,4 +1,5 @@
-//! `cargo sim mutants`: sweeps a random sample of mutants, which are bugs that a tool has chosen. `ci/mutants` calls it.
+//! `cargo sim mutants`: sweeps a random sample of mutants, which are bugs that a tool has chosen. `ci/mutants` calls
+//! it.
 
 mod listed;
 mod sample;
@@ -46,9 +47,12 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
     let mut sample = if file.exists() { Sample::read(&file)? } else { draw(args, &list, &root, &tree)? };
     sample.save(&file)?;
 
-    let is_open = |mutant: &Mutant| match args.holes {
-        true => mutant.hole.is_some() && mutant.closed_by.is_none(),
-        false => mutant.caught_by.is_none() && mutant.seeds < args.seeds,
+    let is_open = |mutant: &Mutant| {
+        if args.holes {
+            mutant.hole.is_some() && mutant.closed_by.is_none()
+        } else {
+            mutant.caught_by.is_none() && mutant.seeds < args.seeds
+        }
     };
     if sample.mutants.iter().any(is_open) {
         // The build has all mutants of the sample, so that a resumed sweep needs no other.
@@ -60,6 +64,7 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
                 None => {}
             }
         }
+
         let switched = tree.with_switch(&variants)?;
         let program = build::build(&tree.path, build::How::Fast, build::CompilerOutput::IfItFails)?;
         for nth in 0..sample.mutants.len() {

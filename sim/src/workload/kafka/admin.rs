@@ -115,6 +115,7 @@ impl Admin {
         if !self.is_raised_since(called_ns) {
             return;
         }
+
         let options = Options { compression: Compression::Lz4, response_timeout: PATIENCE, ..Options::default() };
         let client = bound(client_with(self.maker.plan.site, self.session.caller.node(), options), self.maker.place);
         let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };

@@ -8,7 +8,11 @@ pub async fn fetch(mut maker: Maker) {
     let id = session.topic_id(maker.place.topic).await;
     // Once the deletion has begun, the name may lead to the next topic.
     let is_deleted = maker.world.lock().history.topics[&maker.place.topic_id].deleting_ns.is_some();
-    let Some(id) = id.filter(|_| !is_deleted) else { return };
+    if is_deleted {
+        return;
+    }
+
+    let Some(id) = id else { return };
     while !maker.is_over() {
         if maker.rng.random_bool(0.5) {
             session.move_on();

@@ -52,7 +52,9 @@ pub async fn consume(mut maker: Maker) {
     loop {
         if consumer.poll().await.is_none() {
             consumer.session.move_on();
-            consumer.positions.iter_mut().for_each(|position| position.passed_over = 0);
+            for position in &mut consumer.positions {
+                position.passed_over = 0;
+            }
         }
         consumer.maker.back_off().await;
     }

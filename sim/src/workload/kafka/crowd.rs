@@ -51,7 +51,7 @@ pub async fn fill_groups(maker: Maker) {
     }
 }
 
-/// Each method returns `None` if a node gave no usable answer.
+/// Each method returns `None` if a node gave no usable response.
 impl Crowd {
     async fn round(&mut self, group: &str) -> Option<()> {
         for unused in self.caller.client().list_groups().await.ok()?.iter().filter(|it| it.members.is_empty()) {
@@ -93,10 +93,12 @@ impl Crowd {
         for filler in 0..FILLERS {
             self.commit_as(filler, 0).await?;
         }
+
         // Three groups take most of the space. A binary search then finds what is left.
         for filler in 0..3 {
             self.commit_as(filler, 740).await?;
         }
+
         let mut bytes = 0;
         for step in [1024, 512, 256, 128, 64, 32, 16, 8] {
             if self.commit_as(3, bytes + step).await? {
@@ -129,7 +131,11 @@ impl Crowd {
     /// The limit that a refusal names must be near.
     fn check_refusal(&self, group: &str, called_ns: u64, metadata_bytes: usize, what: &str) {
         let world = &self.maker.world;
-        let Some((_, leader)) = world.leader().filter(|_| world.is_healthy_since(called_ns)) else { return };
+        if !world.is_healthy_since(called_ns) {
+            return;
+        }
+
+        let Some((_, leader)) = world.leader() else { return };
         let groups = leader.node().monitor().state().groups;
         let is_right = match () {
             () if what.starts_with("the cluster has") => groups.get(group).is_none(),

@@ -1,4 +1,4 @@
-//! The requests of `workload/intruder.rs` in Kafka's protocol.
+//! The requests of `workload/intruder.rs` in the Kafka protocol.
 
 use super::*;
 use seedlog_client::kafka::messages::{

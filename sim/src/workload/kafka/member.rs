@@ -145,6 +145,7 @@ impl Member {
         if self.now.generation != earlier.generation + i32::from(!restarts) {
             self.complain(format!("was {earlier:?} before"));
         }
+
         match self.commit(earlier.clone(), i64::MAX / 2).await? {
             ErrorCode::FENCED_INSTANCE_ID if restarts => self.maker.world.fired("static_member_replaced"),
             ErrorCode::ILLEGAL_GENERATION if !restarts => self.maker.world.fired("old_generation_refused"),

@@ -1,5 +1,5 @@
-//! Clients that speak Kafka's protocol, and react to its error codes as librdkafka and Java's client do. Only Fetch has
-//! topic ids, so all clients but that of `by_id.rs` work in topics that stay.
+//! Clients that speak the Kafka protocol, and react to its error codes as librdkafka and the Java client do. Only Fetch
+//! has topic ids, so all clients but that of `by_id.rs` work in topics that stay.
 
 #[cfg(madsim)]
 pub mod admin;
@@ -54,9 +54,11 @@ impl Session {
 
     async fn connect(&mut self) -> io::Result<Connection> {
         let mut connection = Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?;
-        for &api in Api::ALL.iter().filter(|_| self.is_old) {
-            let last_classic = api.versions().rfind(|number| !api.version(*number).is_flexible);
-            connection.limit_version(api, last_classic.unwrap_or(0));
+        if self.is_old {
+            for &api in Api::ALL.iter() {
+                let last_classic = api.versions().rfind(|number| !api.version(*number).is_flexible);
+                connection.limit_version(api, last_classic.unwrap_or(0));
+            }
         }
         Ok(connection)
     }
@@ -73,6 +75,7 @@ impl Session {
             for request in requests {
                 connection.send(request).await?;
             }
+
             for _ in requests {
                 responses.push(connection.receive::<R>().await?);
             }

@@ -1,5 +1,5 @@
 //! An idempotent producer with five requests in flight. A request has one batch for each of some partitions. The
-//! producer sends a batch again until it gets a final answer. Each record must be in the log at most once, in order.
+//! producer sends a batch again until it gets a final response. Each record must be in the log at most once, in order.
 
 use super::*;
 use seedlog_client::kafka::messages::{InitProducerIdRequest, ProducePartition, ProduceRequest, ProducedPartition};
@@ -47,7 +47,8 @@ pub async fn produce(mut maker: Maker) {
     }
 }
 
-/// The position of the first batch: in the next epoch, with a new id, or with an id that the log has forgotten long ago.
+/// The position of the first batch: in the next epoch, with a new id, or with an id that the log has forgotten long
+/// ago.
 async fn start(maker: &mut Maker, session: &mut Session, last: Option<ProducerSequence>) -> Option<ProducerSequence> {
     // A log that forgets a producer also forgets its epoch.
     let keeps_epochs = !maker.world.lock().forgets_producers;
@@ -74,7 +75,7 @@ impl Epoch {
     async fn exchange(&mut self, maker: &mut Maker, session: &mut Session) -> bool {
         let added = self.add(maker);
         let responses = session.exchange(&self.requests(maker.place)).await;
-        // Kafka's clients go on at any sequence after the log has forgotten them, so a repeat may be appended twice.
+        // Kafka clients continue at any sequence after the log has forgotten them, so a repeat may be appended twice.
         let may_repeat = !maker.world.lock().forgets_producers;
         // The client sometimes acts as if the responses were lost.
         let keeps_acked = may_repeat && maker.rng.random_bool(0.05);
@@ -100,6 +101,7 @@ impl Epoch {
             }
             maker.back_off().await;
         }
+
         for _ in 0..added {
             if !maker.is_over() {
                 maker.pause().await;
@@ -116,6 +118,7 @@ impl Epoch {
             if self.open[partition].len() == WINDOW_MAX {
                 continue;
             }
+
             let life = self.life;
             let sequence = Some(self.made);
             let (call, records) = maker.call(Produce { sequence, life, in_order: Some(life), ..Produce::default() });
@@ -145,7 +148,8 @@ impl Epoch {
 }
 
 impl Open {
-    /// Notes the answer, and returns its code. `is_first` says that all earlier batches of the partition are acknowledged.
+    /// Records the response, and returns its code. `is_first` says that all earlier batches of the partition are
+    /// acknowledged.
     fn settle(&mut self, maker: &Maker, answer: Option<&ProducedPartition>, is_first: bool) -> ErrorCode {
         let Maker { world, client, .. } = maker;
         let call = self.call;
@@ -167,7 +171,7 @@ impl Open {
                     &Ok(Produced { first_offset, count, partition, topic_id, repeated: false }),
                 );
             }
-            // librdkafka stops, and Java's client sends the records again in a new epoch.
+            // librdkafka stops, and the Java client sends the records again in a new epoch.
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if is_first => {
                 let what = format!("call {call} of client {client} got {error:?}, and no earlier batch is open");
                 world.complain("exactly once", what);

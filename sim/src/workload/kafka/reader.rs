@@ -1,5 +1,5 @@
 //! A reader that follows one partition with Fetch. In between, it asks for the topic, its start and end, and the offset
-//! of a timestamp. A node that lags must not show in any answer.
+//! of a timestamp. A node that lags must not show in any response.
 
 use super::list_offsets::{check_listed, created_ms};
 use super::*;
@@ -40,7 +40,7 @@ pub async fn tail(mut maker: Maker) {
     }
 }
 
-/// Each method returns `None` if the node gave no usable answer.
+/// Each method returns `None` if the node gave no usable response.
 impl Reader {
     async fn fetch_next(&mut self) -> Option<()> {
         let max_wait_ms = [0, 100, 3_000][self.maker.rng.random_range(0..3)];
@@ -110,6 +110,7 @@ impl Reader {
                 );
             }
         }
+
         let records = fetched_records(&self.maker, fetched, offset);
         if let Some(first) = records.first().filter(|first| first.offset != offset) {
             complain(format!("the first record has offset {}", first.offset));

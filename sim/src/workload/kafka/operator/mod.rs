@@ -1,4 +1,4 @@
-//! An operator with Kafka's tools. Again and again, it creates a topic, writes to it in unusual ways, changes and
+//! An operator with Kafka tools. Again and again, it creates a topic, writes to it in unusual ways, changes and
 //! describes it and the groups, and deletes it. The model judges each response.
 
 mod groups;
@@ -69,7 +69,8 @@ impl Operator {
 
     /// As [`Operator::call`]. Returns `None` if a delayed request has deleted the topic meanwhile.
     async fn call_in_topic<R: Request>(&mut self, request: R) -> Option<R::Response> {
-        self.call(request).await.filter(|_| self.has_topic())
+        let response = self.call(request).await?;
+        self.has_topic().then_some(response)
     }
 
     fn has_topic(&self) -> bool {

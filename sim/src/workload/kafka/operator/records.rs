@@ -199,7 +199,11 @@ impl Operator {
 
         let id = self.session.topic_id(SCRATCH_TOPIC).await?;
         let asked = FetchPartition { offset: record.offset.cast_signed(), ..FetchPartition::default() };
-        let fetched = self.session.fetch(SCRATCH_TOPIC, id, asked, 0).await.filter(|_| self.has_topic())?;
+        let fetched = self.session.fetch(SCRATCH_TOPIC, id, asked, 0).await?;
+        if !self.has_topic() {
+            return None;
+        }
+
         let (first_offset, batch) = fetched.batches.0.first()?;
         let times = committed.iter().skip(*first_offset as usize).take(BATCH_RECORDS as usize).map(self.time_of());
         self.api = Api::Fetch;

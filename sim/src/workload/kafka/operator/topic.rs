@@ -124,8 +124,11 @@ impl Operator {
             .call_in_topic(MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })
             .await?;
         let world = &self.maker.world;
-        let (_, leader) =
-            world.leader().filter(|_| world.is_healthy_since(began_ns) && world.whole_since().is_some())?;
+        if !world.is_healthy_since(began_ns) || world.whole_since().is_none() {
+            return None;
+        }
+
+        let (_, leader) = world.leader()?;
         let leader_id = seedlog_raft::broker_id(leader.identity().node_id);
         self.expect("the controllers", [cluster.controller_id, metadata.controller_id], [leader_id; 2]);
         self.expect("the cluster id", metadata.cluster_id, Some(cluster.cluster_id));
