@@ -132,8 +132,7 @@ pub fn copy(message: &dyn Any) -> Option<sim::AnyMessage> {
     None
 }
 
-/// Flips the selected bit of an entry, also in its id or time, or of a checkpoint. Does nothing where one of the two
-/// nodes is of a version without the checksum.
+/// Flips the selected bit of an entry, also in its id or time, or of a checkpoint.
 pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
     let mut bytes: Vec<&mut Bytes> = Vec::new();
     let mut entries: &mut [raft::Entry] = &mut [];
@@ -142,20 +141,16 @@ pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
     } else if message.is::<raft::EntriesResponse>() {
         let answer = message.downcast_mut::<raft::EntriesResponse>().expect("checked");
         entries = &mut answer.entries;
-        bytes.extend(answer.checkpoint_crc.map(|_| &mut answer.checkpoint));
+        bytes.push(&mut answer.checkpoint);
     } else if let Some(forward) = message.downcast_mut::<raft::ForwardRequest>() {
-        bytes.extend(forward.payload_crc.map(|_| &mut forward.payload));
+        bytes.push(&mut forward.payload);
     }
 
     let mut numbers: Vec<&mut u64> = Vec::new();
     for entry in entries {
-        if entry.head_crc.is_some() {
-            numbers.push(&mut entry.time_ms);
-            numbers.extend(entry.id.iter_mut().flat_map(|id| [&mut id.term, &mut id.index]));
-        }
-        if entry.payload_crc.is_some() {
-            bytes.push(&mut entry.payload);
-        }
+        numbers.push(&mut entry.time_ms);
+        numbers.extend(entry.id.iter_mut().flat_map(|id| [&mut id.term, &mut id.index]));
+        bytes.push(&mut entry.payload);
     }
     bytes.retain(|bytes| !bytes.is_empty());
     // A quarter of the flips, and all of those in entries without a payload.

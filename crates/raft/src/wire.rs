@@ -34,7 +34,7 @@ fn need<T>(field: Option<T>, what: &'static str) -> Result<T, Malformed> {
 
 /// # Errors
 /// If the bytes do not match their checksum.
-pub fn intact(bytes: Bytes, crc: Option<u32>) -> Result<CheckedBytes, Malformed> {
+pub fn intact(bytes: Bytes, crc: u32) -> Result<CheckedBytes, Malformed> {
     need(CheckedBytes::received(bytes, crc), CHECKSUM)
 }
 
@@ -79,7 +79,7 @@ fn entry(entry: &RaftEntry) -> v1::Entry {
 
 /// The payload stays as it is in the log, byte for byte.
 pub fn entry_from_log(entry: Entry) -> v1::Entry {
-    let head_crc = Some(head_crc(&entry));
+    let head_crc = head_crc(&entry);
     let Entry { id, kind, time_ms, payload } = entry;
     let kind = match kind {
         Kind::Records => v1::Kind::Records,
@@ -87,7 +87,7 @@ pub fn entry_from_log(entry: Entry) -> v1::Entry {
         Kind::Membership => v1::Kind::Membership,
         Kind::Command => v1::Kind::Command,
     };
-    let payload_crc = Some(payload.crc());
+    let payload_crc = payload.crc();
     let id = Some(v1::LogId { term: id.term, index: id.index });
     v1::Entry { id, kind: kind.into(), time_ms, payload: payload.into_bytes(), payload_crc, head_crc }
 }
@@ -121,10 +121,10 @@ pub fn entry_to_log(entry: v1::Entry) -> Result<Entry, Malformed> {
     let v1::LogId { term, index } = need(entry.id, "entry id")?;
     let payload = intact(entry.payload, entry.payload_crc)?;
     let received = Entry { id: EntryId { term, index }, kind, time_ms: entry.time_ms, payload };
-    match entry.head_crc {
-        Some(sent) if sent != head_crc(&received) => Err(Malformed { what: CHECKSUM }),
-        _ => Ok(received),
+    if entry.head_crc != head_crc(&received) {
+        return Err(Malformed { what: CHECKSUM });
     }
+    Ok(received)
 }
 
 pub fn append(request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
@@ -258,11 +258,13 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_with_one_changed_bit_is_refused_and_one_without_checksums_is_not() {
+    fn an_entry_with_one_changed_bit_or_without_a_checksum_is_refused() {
         let id = EntryId { term: 3, index: 9 };
         let payload = Bytes::from_static(b"payload").into();
         let sent = entry_from_log(Entry { id, kind: Kind::Records, time_ms: 5, payload });
-        let damages: [fn(&mut v1::Entry); 5] = [
+        let damages: [fn(&mut v1::Entry); 7] = [
+            |entry| entry.payload_crc = 0,
+            |entry| entry.head_crc = 0,
             |entry| entry.id.as_mut().unwrap().term ^= 4,
             |entry| entry.id.as_mut().unwrap().index ^= 1 << 40,
             |entry| entry.time_ms ^= 64,
@@ -273,8 +275,6 @@ mod tests {
             let mut damaged = sent.clone();
             damage(&mut damaged);
             assert_eq!(entry_to_log(damaged.clone()), Err(Malformed { what: CHECKSUM }), "{damaged:?}");
-            // As an older version sends it.
-            assert!(entry_to_log(v1::Entry { payload_crc: None, head_crc: None, ..damaged }).is_ok());
         }
         assert!(entry_to_log(sent).is_ok());
     }

@@ -15,7 +15,8 @@ fn forward(to: &Value, from: &Value, command: bool, payload: &'static [u8]) -> O
     let cluster_id = u128::from_str_radix(to["cluster_id"].as_str().unwrap(), 16).unwrap();
     let cluster_id = cluster_id.to_le_bytes().to_vec().into();
     let route = Some(Route { cluster_id, to: id(to), from: id(from), group: 0 });
-    let request = ForwardRequest { route, id: 7, command, payload: payload.into(), payload_crc: None, trace: None };
+    let payload_crc = seedlog_log::format::crc32c(payload);
+    let request = ForwardRequest { route, id: 7, command, payload: payload.into(), payload_crc, trace: None };
     Runtime::new().unwrap().block_on(async {
         let mut client = RaftClient::new(channel(to["rpc_addr"].as_str().unwrap()).unwrap());
         let answers = client.forward(tokio_stream::iter([request])).await.unwrap();

@@ -16,11 +16,9 @@ pub struct CheckedBytes {
 }
 
 impl CheckedBytes {
-    /// Bytes from another node. `crc` is `None` if the other node's version does not send it: then it is computed here.
-    /// Returns `None` if the bytes do not match their checksum.
-    pub fn received(bytes: Bytes, crc: Option<u32>) -> Option<CheckedBytes> {
-        let computed = crc32c(&bytes);
-        (crc.unwrap_or(computed) == computed).then_some(CheckedBytes { bytes, crc: computed })
+    /// Bytes from another node. Returns `None` if they do not match their checksum.
+    pub fn received(bytes: Bytes, crc: u32) -> Option<CheckedBytes> {
+        (crc32c(&bytes) == crc).then_some(CheckedBytes { bytes, crc })
     }
 
     /// `crc` belongs to `bytes`: both were read together, and compared.
@@ -58,11 +56,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_do_not_match_their_checksum_are_refused_and_without_one_they_get_one() {
+    fn bytes_that_do_not_match_their_checksum_are_refused() {
         let bytes = Bytes::from_static(b"payload");
         let accepted = CheckedBytes::from(bytes.clone());
-        assert_eq!(CheckedBytes::received(bytes.clone(), Some(accepted.crc())), Some(accepted.clone()));
-        assert_eq!(CheckedBytes::received(bytes, None), Some(accepted.clone()));
-        assert_eq!(CheckedBytes::received(Bytes::from_static(b"paylobd"), Some(accepted.crc())), None);
+        assert_eq!(CheckedBytes::received(bytes.clone(), accepted.crc()), Some(accepted.clone()));
+        assert_eq!(CheckedBytes::received(bytes, 0), None);
+        assert_eq!(CheckedBytes::received(Bytes::from_static(b"paylobd"), accepted.crc()), None);
     }
 }

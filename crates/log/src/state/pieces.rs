@@ -102,7 +102,7 @@ impl ReceivedPieces {
         if self.position() < length {
             return Ok(None);
         }
-        let whole = CheckedBytes::received(std::mem::take(&mut self.bytes).into(), Some(crc));
+        let whole = CheckedBytes::received(std::mem::take(&mut self.bytes).into(), crc);
         Ok(Some(whole.ok_or(BadPiece::Checksum)?.into_bytes()))
     }
 }

@@ -83,7 +83,7 @@ impl SentStart {
         };
         let piece = pieces.at(position);
         *kept = (!pieces.is_last(position)).then_some((first_index, pieces));
-        v1::EntriesResponse { checkpoint_crc: Some(piece.crc()), checkpoint: piece.into_bytes(), ..Default::default() }
+        v1::EntriesResponse { checkpoint_crc: piece.crc(), checkpoint: piece.into_bytes(), ..Default::default() }
     }
 }
 

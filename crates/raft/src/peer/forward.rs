@@ -182,7 +182,7 @@ fn requests(
             // The largest payload leaves no space for it.
             let trace =
                 trace.filter(|trace| payload.len() + TRACE_FIELD_BYTES + trace.encoded_len() <= payload_bytes_max());
-            let payload_crc = Some(payload.crc());
+            let payload_crc = payload.crc();
             let payload = payload.into_bytes();
             Some((v1::ForwardRequest { route, id, command, payload, payload_crc, trace }, (None, queue)))
         }

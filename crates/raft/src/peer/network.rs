@@ -136,7 +136,7 @@ impl Link {
             let request = v1::InstallSnapshotRequest {
                 route: self.route(),
                 leader: Some(wire::ballot(vote)),
-                checkpoint_crc: Some(piece.crc()),
+                checkpoint_crc: piece.crc(),
                 checkpoint: piece.into_bytes(),
                 acknowledged: self.peers.acknowledged.to(vote, self.target).map(wire::log_id),
             };

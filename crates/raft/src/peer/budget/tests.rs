@@ -74,7 +74,7 @@ proptest! {
 fn the_largest_forwarded_call_fits_into_a_message() {
     let payload = Bytes::from(vec![0; payload_bytes_max()]);
     // A call of this size goes without its trace.
-    let payload_crc = Some(u32::MAX);
+    let payload_crc = u32::MAX;
     let trace = None;
     let request = v1::ForwardRequest { route: route(), id: u64::MAX, command: true, payload, payload_crc, trace };
     assert!(request.encoded_len() <= MESSAGE_BYTES_MAX);
