@@ -110,7 +110,7 @@ impl Running {
 
 async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply> {
     if let GroupChange::BeginGeneration(next) = &change {
-        tracing::debug!(group, generation = next.number, members = next.members.len(), "a generation begins");
+        tracing::debug!(group, generation = next.number, members = next.members.len(), "starting a new generation");
     }
     let draft = Command::Group { name: group.clone(), change }.into();
     let outcome = match node.propose_here(None, &draft).await {

@@ -53,7 +53,7 @@ pub async fn refuse(
 
     let rpc_addr = config.rpc_addr.clone();
     if let Err(error) = blocking(move || atomic_file::replace(&*disk, &path, MAGIC, rpc_addr.as_bytes())).await {
-        tracing::warn!(%error, "cannot note the new address of this node, so a copy of it would not find the original");
+        tracing::warn!(%error, "cannot record this node's new address, so a copy of it would not find the original");
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ pub enum StartError {
     Config(String),
     #[error(
         "this is a copy of the data directory of the node that runs at {rpc_addr}: the cluster would take both for one \
-         node, and could lose records. Delete the copy to join as a new node. To begin another cluster with these \
+         node, and could lose records. Delete the copy to join as a new node. To create another cluster with these \
          records, restore a backup of the running one"
     )]
     Copied { rpc_addr: String },
@@ -31,7 +31,7 @@ pub struct LeaderHint {
 pub enum ProduceError {
     #[error("the call contains no records")]
     Empty,
-    #[error("the records have {bytes} bytes together; the limit is {max}")]
+    #[error("the records total {bytes} bytes; the limit is {max}")]
     TooLarge { bytes: usize, max: usize },
     #[error(
         "the disk is full: {wanted_bytes} bytes are needed, {free_bytes} are free, and {reserve_bytes} must stay free"
@@ -82,7 +82,7 @@ pub enum ReadError {
     BeingRepaired(seedlog_log::ReadError),
     #[error("this node is not the leader")]
     NotLeader { leader: Option<LeaderHint> },
-    #[error("no majority of the voters answers: {reason}")]
+    #[error("cannot reach a majority of the voters: {reason}")]
     NoQuorum { reason: String },
     #[error("{0}")]
     Stopped(StopReason),
@@ -118,18 +118,19 @@ pub enum ChangeError {
     OtherLeads { leader: u64 },
     #[error("node {node_id:016x} is the only voter; add another voter first")]
     LastVoter { node_id: u64 },
-    #[error("another change of the membership is under way; try again later")]
+    #[error("another membership change is in progress; try again later")]
     InProgress,
     #[error("node {node_id:016x} is not a voter; only a voter can be replaced")]
     NoPlace { node_id: u64 },
     #[error("node {node_id:016x} is already a voter; remove the other node instead")]
     AlreadyVoter { node_id: u64 },
-    #[error("the leader does not reach node {node_id:016x}")]
+    #[error("the leader cannot reach node {node_id:016x}")]
     NotAlive { node_id: u64 },
     #[error("node {node_id:016x} is receiving the log and is {behind} entries behind; try again later")]
     NotCaughtUp { node_id: u64, behind: u64 },
     #[error(
-        "the cluster would stop: only {alive} of its {voters} voters would answer after this change, and {silent} would not"
+        "the cluster would stop: only {alive} of its {voters} voters would respond after this change, and \
+         {silent} would not"
     )]
     NoLiveMajority { alive: usize, voters: usize, silent: String },
     #[error("not all nodes support feature level {level}: start a newer version of {nodes}")]

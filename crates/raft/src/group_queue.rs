@@ -42,7 +42,7 @@ impl Queue {
         let wanted = request.bytes().min(QUEUED_BYTES_MAX) as u32;
         let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(wanted) else {
             let max = Budget::current().per_gib(QUEUED_BYTES_MAX);
-            let reason = format!("the requests that wait for the coordinator take the limit of {max} bytes");
+            let reason = format!("the group coordinator's request queue has reached its limit of {max} bytes");
             return Err(ReadError::NoQuorum { reason });
         };
 

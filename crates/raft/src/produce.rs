@@ -230,7 +230,10 @@ impl Node {
         match clock::timeout(deadline - clock::now(), backlog.enter(bytes)).await {
             Ok(place) => Ok(place),
             Err(_) if self.monitor().is_ready() => Err(ProduceError::Busy {
-                reason: format!("this node waits for the disks or the network to commit {} bytes", backlog.bytes()),
+                reason: format!(
+                    "this node is waiting for the disks or the network to commit {} bytes",
+                    backlog.bytes()
+                ),
             }),
             Err(_) => Err(ProduceError::NotLeader { leader: None }),
         }
@@ -274,7 +277,8 @@ impl Node {
             Ok(Ok(memory)) => Ok(memory),
             Ok(Err(_closed)) => Err(ProduceError::Stopped(self.stop_reason_or_shutdown())),
             Err(_late) => {
-                let reason = format!("the memory for open requests ({max} bytes) has been taken for {longest:?}");
+                let reason =
+                    format!("the memory for pending requests ({max} bytes) has been exhausted for {longest:?}");
                 Err(ProduceError::Busy { reason })
             }
         }
@@ -348,7 +352,7 @@ impl Node {
         while check_at < deadline {
             clock::sleep_until(check_at).await;
             if !self.monitor().reaches_majority() {
-                return format!("no majority of the voters has answered for {:?}", config.silence_max());
+                return format!("a majority of the voters has been out of reach for {:?}", config.silence_max());
             }
             check_at = clock::now() + config.heartbeat;
         }

@@ -142,7 +142,7 @@ async fn expire_groups(node: &Node) {
 async fn forget_producers(node: &Node) {
     let Some(command) = node.config().limits.forget_producers(&node.monitor().state()) else { return };
     if node.submit_command(command).await.is_ok() {
-        tracing::info!("forgot the longest idle producers, because new ones need their share of `memory`");
+        tracing::info!("expired the longest idle producers, because new ones need their share of `memory`");
     }
 }
 

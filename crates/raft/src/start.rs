@@ -138,7 +138,7 @@ fn report_recovery(opened: &Opened) {
     }
     for (file, damage) in &opened.recovered.rewritten_states {
         let file = file.display();
-        tracing::warn!(%file, %damage, "wrote a damaged state file again, from the entries before it");
+        tracing::warn!(%file, %damage, "rebuilt a damaged state file from the entries before it");
     }
 }
 
@@ -398,7 +398,7 @@ async fn has_lost_its_voters(raft: &Raft, node_id: u64, past: &Past) -> Result<b
 
 async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartError> {
     let me = Peer { name: config.node_name.clone(), rpc_addr: config.rpc_addr.clone(), level: config.level };
-    tracing::info!("the data directory has no log, so this node begins a new cluster");
+    tracing::info!("the data directory has no log, so this node bootstraps a new cluster");
     let initialized = raft.initialize(BTreeMap::from([(config.node_id, me)])).await;
     initialized.map_err(|error| StartError::Raft(error.to_string()))
 }

@@ -36,7 +36,7 @@ impl Node {
     async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
         let longest = self.config().leader_wait_max;
         let Ok(turn) = clock::timeout(longest, self.group.process.topic_changes.clone().acquire_owned()).await else {
-            let reason = format!("{CHANGES_MAX} other changes of topics have been under way for {longest:?}");
+            let reason = format!("{CHANGES_MAX} other topic changes have been in progress for {longest:?}");
             return Err(ProduceError::Busy { reason });
         };
 

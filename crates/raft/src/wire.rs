@@ -16,7 +16,7 @@ pub struct Malformed {
 }
 
 /// [`Malformed`] names this if an entry or a checkpoint was damaged on the way.
-const CHECKSUM: &str = "checksum: it was damaged on the way";
+const CHECKSUM: &str = "checksum: it was damaged in transit";
 
 impl From<Malformed> for Status {
     /// DATA_LOSS says that the message may arrive intact the next time.

@@ -131,7 +131,7 @@ fn a_flipped_bit_in_a_state_file_does_not_stop_a_single_node() {
         let mut node = Node::agent(&["--data-dir", data.to_str().unwrap()], &[]);
         assert_eq!(text(&must(&["consume", "--addr", &node.rpc], b"")), "a record\n");
         assert_eq!(node.terminate(), Some(0));
-        assert!(node.stderr().contains("wrote a damaged state file again"), "{}", node.stderr());
+        assert!(node.stderr().contains("rebuilt a damaged state file"), "{}", node.stderr());
         assert_eq!(std::fs::read(&state).unwrap(), sound);
     }
 }

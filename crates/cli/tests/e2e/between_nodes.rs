@@ -137,5 +137,5 @@ fn a_value_that_changes_between_two_nodes_is_refused_and_sent_again() {
         }
     }
     let said = first.stderr() + &*second.stderr();
-    assert!(said.contains("refused entries of the leader") && said.contains("arrived damaged"), "{said}");
+    assert!(said.contains("refused entries from the leader") && said.contains("arrived damaged"), "{said}");
 }

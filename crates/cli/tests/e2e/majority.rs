@@ -29,7 +29,7 @@ fn a_dead_or_paused_node_does_not_get_the_leadership_and_the_leader_goes_on() {
         let refused = run(&["cluster", "transfer-leader", name, "--addr", cluster.text(asked, "rpc_addr")], b"");
         let said = text(&refused.stderr);
         assert_eq!(refused.status.code(), Some(1), "{said}");
-        assert!(said.contains(&format!("{name} (")) && said.contains("the leader does not reach it"), "{said}");
+        assert!(said.contains(&format!("{name} (")) && said.contains("the leader cannot reach it"), "{said}");
         assert!(cluster.produce(leader, "YQ==").is_some(), "the leader takes no records after {sent}");
         let now = status_of(&cluster, leader, &leader_name);
         assert_eq!((&now["role"], &now["term"]), (&Value::from("leader"), &term), "after {sent}");
@@ -117,7 +117,7 @@ fn a_voter_that_the_cluster_needs_is_not_removed() {
     signal("-KILL", &cluster.pid(cluster.number(dead)));
     let addr = ["--addr", cluster.text(leader, "rpc_addr")];
     let said = text(&run(&[&["cluster", "remove", needed], &addr[..]].concat(), b"").stderr);
-    assert!(said.contains("only 1 of its 2 voters would answer") && said.contains(dead), "{said}");
+    assert!(said.contains("only 1 of its 2 voters would respond") && said.contains(dead), "{said}");
     must(&[&["produce", "-m", "a"], &addr[..]].concat(), b"");
 }
 

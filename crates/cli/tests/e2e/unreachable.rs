@@ -78,7 +78,7 @@ fn a_founder_that_reaches_no_other_founder_takes_no_records() {
     within(SOON, || {
         let produced = run(&["produce", "--timeout=1s", "--addr", &nodes[0].0], b"a\n");
         assert!(!produced.status.success());
-        text(&produced.stderr).contains("waits until n1, n2 of --bootstrap-expect vote").then_some(())
+        text(&produced.stderr).contains("waiting for n1, n2 (--bootstrap-expect) to vote").then_some(())
     });
 }
 

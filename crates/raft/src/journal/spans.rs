@@ -160,7 +160,7 @@ pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
         });
     }
     spans.extend(silent.iter().map(|peer| {
-        let error = Some("the peer has not answered yet".to_owned());
+        let error = Some("the peer has not responded yet".to_owned());
         Span { error, ..replicate(*peer, proposed, clock::now()) }
     }));
     spans

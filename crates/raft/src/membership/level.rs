@@ -105,7 +105,7 @@ impl Membership {
 
         let mut others = self.node.monitor().status().members.into_iter().filter(|it| it.node_id != node_id);
         if let Some(other) = others.find(|other| broker_id(other.node_id) == broker_id(node_id)) {
-            let advice = "start the new node with an empty data directory, so that it draws another id";
+            let advice = "start the new node with an empty data directory, so that it gets a new id";
             let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.shown());
             return Err(ChangeError::Refused { reason });
         }
@@ -113,7 +113,7 @@ impl Membership {
         let response = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
         let silent = |status: tonic::Status| ChangeError::Refused {
             reason: format!(
-                "{} ({node_id:016x}) does not answer at {}: {}",
+                "{} ({node_id:016x}) does not respond at {}: {}",
                 peer.name,
                 peer.rpc_addr,
                 status.message()

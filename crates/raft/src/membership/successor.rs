@@ -49,9 +49,5 @@ impl Membership {
 fn refusal(error: &tonic::Status) -> String {
     // Only an error of the connection has a source. An error that the other node sent has none.
     let is_unreachable = error.code() == Code::DeadlineExceeded || error.source().is_some();
-    if is_unreachable {
-        format!("the leader does not reach it ({})", status_reason(error))
-    } else {
-        status_reason(error)
-    }
+    if is_unreachable { format!("the leader cannot reach it ({})", status_reason(error)) } else { status_reason(error) }
 }

@@ -91,7 +91,7 @@ pub async fn on_stall_or_firewall(node: Node) {
         node.group.readiness.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);
         match (was_stalled, stalled) {
             (false, Some(stalled)) => tracing::error!("{stalled}"),
-            (true, None) => tracing::info!("the disk finishes writes again"),
+            (true, None) => tracing::info!("the disk is no longer stalled"),
             (true, Some(_)) => {
                 select! {
                     _ = node.stopped() => return,
@@ -102,7 +102,7 @@ pub async fn on_stall_or_firewall(node: Node) {
             (false, None) if node.monitor().is_unreachable_for_a_majority() => {
                 tracing::warn!("most voters hear this leader, but cannot call it: transferring the leadership");
                 if let Err(error) = node.membership().transfer_here(None).await {
-                    tracing::warn!(%error, "the transfer of the leadership failed");
+                    tracing::warn!(%error, "the leadership transfer failed");
                 }
                 pause = PAUSE;
             }
@@ -140,7 +140,7 @@ async fn transfer_from_damaged_log(node: &Node) {
     };
     tracing::warn!(to = format!("{node_id:016x}"), "this leader's log is damaged: transferring the leadership");
     if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
-        tracing::warn!(%error, "the transfer of the leadership failed");
+        tracing::warn!(%error, "the leadership transfer failed");
     }
 }
 
@@ -163,7 +163,7 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
                     "this leader's disk is full: transferring the leadership"
                 );
                 if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
-                    tracing::warn!(%error, "the transfer of the leadership failed");
+                    tracing::warn!(%error, "the leadership transfer failed");
                 }
                 return;
             }

@@ -113,7 +113,7 @@ async fn accept(
     let use_reserve = request.use_reserve;
     let Received { mut request, admissions } = receive(node, request)?;
     if buggify!("append_ended") {
-        return Err(Status::unavailable("this node ends the stream"));
+        return Err(Status::unavailable("this node closed the stream"));
     }
 
     // The log store must never meet a full disk, because a failed write stops the node.
@@ -149,12 +149,12 @@ fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<Received, Stat
 
     let request = wire::from_append(request).map_err(|malformed| {
         let leader = node.name_of(leader);
-        tracing::warn!(leader, "refused entries of the leader, which sends them again: {malformed}");
+        tracing::warn!(leader, "refused entries from the leader, which sends them again: {malformed}");
         Status::from(malformed)
     })?;
 
     let admissions = node.check_entries(&request.entries).map_err(|reason| {
-        tracing::error!(leader = node.name_of(leader), "refused entries of the leader: {reason}");
+        tracing::error!(leader = node.name_of(leader), "refused entries from the leader: {reason}");
         Status::failed_precondition(reason)
     })?;
     history::check(node, &request)?;

@@ -59,7 +59,7 @@ impl Connection {
         longest: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, Status> {
-        let late = |_| Status::deadline_exceeded(format!("no answer within {longest:?}"));
+        let late = |_| Status::deadline_exceeded(format!("no response within {longest:?}"));
         Ok(clock::timeout(longest, call).await.map_err(late)?.inspect_err(|_| self.note_failure())?.into_inner())
     }
 }

@@ -210,7 +210,7 @@ pub fn take_entries(response: v1::EntriesResponse, query: &EntryQuery) -> Result
     let entries = entries.map_err(|malformed| malformed.to_string())?;
     let wanted = query.entries.clone().take(entries.len());
     if !entries.iter().map(|entry| entry.id.index).eq(wanted) {
-        return Err("the answer contains other entries".to_owned());
+        return Err("the response does not contain the requested entries".to_owned());
     }
     Ok(entries)
 }

@@ -159,7 +159,7 @@ async fn run(peers: Peers, leader: LeaderHint, patience: Duration, queue: mpsc::
     let (_session, requests): (Session, _) = cancellable(requests);
     let ended = select! {
         ended = exchange(&peers, &leader, requests, &unanswered, &in_flight) => ended,
-        () = in_flight.overdue(patience) => Status::deadline_exceeded(format!("no answer for {patience:?}")),
+        () = in_flight.overdue(patience) => Status::deadline_exceeded(format!("no response for {patience:?}")),
     };
     let reason =
         format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());
@@ -224,10 +224,10 @@ fn from_response(response: Option<Response>) -> Applied {
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
             Ok(outcome) => Ok(AppliedEntry { term: applied.term, outcome }),
-            Err(_) => Err(unknown("the leader's answer does not decode")),
+            Err(_) => Err(unknown("cannot decode the leader's response")),
         },
         Some(Response::Failure(failure)) => Err(from_failure(failure)),
-        None => Err(unknown("the leader's answer is empty")),
+        None => Err(unknown("the leader's response is empty")),
     }
 }
 

@@ -212,7 +212,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     ) -> Result<AppendEntriesResponse<TypeConfig>, Failure> {
         let response = self.stream_append(stream::iter([request]), option).await?.next().await;
         let response =
-            response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node gave no answer"))));
+            response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node sent no response"))));
         response.map(AppendEntriesResponse::from)
     }
 

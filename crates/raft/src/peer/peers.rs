@@ -109,7 +109,7 @@ impl Peers {
         self.unanswered.begin(leader.node_id)?;
         let response = as_encoded(peer.response(self.patience, peer.client().read_index(request)).await?)?;
         self.unanswered.note_response(leader.node_id);
-        response.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the answer has no log id"))
+        response.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the response has no log id"))
     }
 
     /// Gives the request of a group's member to the leader.
@@ -121,7 +121,7 @@ impl Peers {
         let _counted =
             self.group_call_bytes.try_acquire_many(bytes.min(GROUP_CALL_BYTES_MAX) as u32).map_err(|_| {
                 let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
-                Status::unavailable(format!("the open requests of groups take the limit of {max} bytes"))
+                Status::unavailable(format!("pending consumer group requests have reached the limit of {max} bytes"))
             })?;
         let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
@@ -129,7 +129,7 @@ impl Peers {
         self.unanswered.begin(leader.node_id)?;
         let response = as_encoded(peer.response(longest, peer.client().coordinate(request)).await?)?;
         self.unanswered.note_response(leader.node_id);
-        groups::Response::decode(&response.response).ok_or_else(|| Status::internal("the answer does not decode"))
+        groups::Response::decode(&response.response).ok_or_else(|| Status::internal("cannot decode the response"))
     }
 
     /// Each call holds a reference to its connection.
@@ -224,7 +224,7 @@ impl Peers {
 /// The text of a failed call, for people. A node of an older version does not know some calls, and gives no text.
 pub fn status_reason(status: &Status) -> String {
     match status.code() {
-        Code::Unimplemented => "its version does not know this call".to_owned(),
+        Code::Unimplemented => "its version does not support this call".to_owned(),
         _ => status.message().to_owned(),
     }
 }

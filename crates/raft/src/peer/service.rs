@@ -185,7 +185,7 @@ impl Raft for Service {
         let checkpoint = blocking(move || Checkpoint::decode(&checkpoint)).await;
         let snapshot = checkpoint.and_then(types::snapshot_of);
         let snapshot =
-            snapshot.map_err(|bad| Status::invalid_argument(format!("the snapshot does not decode: {bad}")))?;
+            snapshot.map_err(|bad| Status::invalid_argument(format!("cannot decode the snapshot: {bad}")))?;
         let installed = node.raft().install_full_snapshot(leader, snapshot).await;
         let installed = installed.map_err(|fatal| stopped(node, &fatal))?;
         respond(v1::InstallSnapshotResponse { ballot: Some(wire::ballot(&installed.vote)) })
@@ -227,12 +227,13 @@ impl Raft for Service {
         let v1::CoordinateRequest { route, request } = received(request)?;
         let node = self.node(route.as_ref())?;
         let forwarded = node.group.coordinator.forwarded.clone().try_acquire_owned();
-        let _turn = forwarded.map_err(|_| Status::unavailable("the leader has too many open requests of groups"))?;
+        let _turn =
+            forwarded.map_err(|_| Status::unavailable("the leader has too many pending consumer group requests"))?;
         let request = seedlog_groups::Request::decode(&{ request });
-        let request = request.ok_or_else(|| Status::invalid_argument("the request does not decode"))?;
+        let request = request.ok_or_else(|| Status::invalid_argument("cannot decode the request"))?;
         let response = select! {
             response = node.coordinate_here(request) => response.map_err(|error| error.to_string()),
-            () = node.clone().peer_streams_ended() => Err("this node stops".to_owned()),
+            () = node.clone().peer_streams_ended() => Err("this node is stopping".to_owned()),
         };
         respond(v1::CoordinateResponse { response: response.map_err(Status::unavailable)?.encode().into() })
     }

@@ -28,7 +28,7 @@ impl Unanswered {
         let mut nodes = self.0.lock().expect("no holder panics");
         let (calls, last) = nodes.entry(node_id).or_insert((0, now));
         if *calls >= CALLS_MAX && now < *last + PROBE_EVERY {
-            return Err(Status::unavailable(format!("the node has not answered the last {calls} calls")));
+            return Err(Status::unavailable(format!("the node has not responded to the last {calls} calls")));
         }
         *calls += 1;
         *last = now;

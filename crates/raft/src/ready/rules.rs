@@ -41,7 +41,7 @@ pub enum Unready {
     #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
     ReplicationStuck { stuck: Vec<String> },
     /// The node has reached a majority and heard no leader for longer than an election takes.
-    #[error("no leader has called this node for {longest:?}, although a majority of the voters answers it")]
+    #[error("no leader has contacted this node for {longest:?}, although a majority of the voters is reachable")]
     LeaderSilent { longest: Duration },
     #[error("no leader")]
     NoLeader,
@@ -54,7 +54,8 @@ pub enum Unready {
     NotVotingYet,
     /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
     #[error(
-        "the new cluster waits until {} of --bootstrap-expect vote; check that the nodes reach each other's gRPC port",
+        "the new cluster is waiting for {} (--bootstrap-expect) to vote; check that the nodes can reach each other's \
+         gRPC port",
         missing.join(", ")
     )]
     AwaitingFounders { missing: Vec<String> },

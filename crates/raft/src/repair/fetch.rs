@@ -65,7 +65,7 @@ impl<'a> Round<'a> {
     /// The last response did not help: notes the reason, and moves to the next peer.
     pub fn refuse(&mut self, why: &str) {
         let (node_id, _) = self.peer();
-        self.refusals.push_str(&format!("; node {node_id:016x} answers: {why}"));
+        self.refusals.push_str(&format!("; node {node_id:016x} responds: {why}"));
         *self.turn += 1;
         self.left -= 1;
     }

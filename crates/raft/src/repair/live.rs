@@ -333,7 +333,7 @@ impl RepairWorker {
         self.noted_from = Some(first_index);
         let repairer = self.parts.repairer.clone();
         if let Err(error) = blocking(move || repairer.note_damaged_from(Some(first_index))).await {
-            tracing::warn!(%error, "cannot note the damaged segment for the next start");
+            tracing::warn!(%error, "cannot record the damaged segment for the next start");
         }
     }
 

@@ -152,7 +152,7 @@ async fn recover(node: &Node) {
 
     node.tail_lost().is_tail_lost.send(false);
     node.set_may_stand(true);
-    tracing::info!("this node has received all lost entries again, and votes");
+    tracing::info!("this node has recovered all lost entries and can vote again");
     let informed = *node.tail_lost().informed_leader.borrow();
     if let Some(leader) = informed
         && let Err(status) = inform(node, &leader, false).await

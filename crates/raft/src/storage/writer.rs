@@ -192,7 +192,7 @@ impl Writer {
         if self.failed.is_none()
             && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
         {
-            tracing::warn!(%error, "cannot note where the log ends; the next start is as after a crash");
+            tracing::warn!(%error, "cannot record where the log ends; the next start will run crash recovery");
         }
         self.write(|log| log.finish_deferred()).await;
     }

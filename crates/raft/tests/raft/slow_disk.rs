@@ -193,7 +193,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     assert!(matches!(late, Err(ProduceError::Unknown { .. })), "{late:?}");
     let busy = node.default_partition().produce(large()).await;
     let Err(ProduceError::Busy { reason }) = busy else { panic!("{busy:?}") };
-    assert_eq!(reason, "the memory for open requests (10000 bytes) has been taken for 200ms");
+    assert_eq!(reason, "the memory for pending requests (10000 bytes) has been exhausted for 200ms");
 
     node.monitor().unready().await;
     assert!(

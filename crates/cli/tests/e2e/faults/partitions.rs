@@ -83,7 +83,7 @@ fn a_follower_that_no_node_can_call_is_not_ready_and_ends_its_tails() {
             assert!(ended.unwrap().unwrap_err().is_passing());
         });
     };
-    a_follower_is_not_ready(cut, "no leader has called this node");
+    a_follower_is_not_ready(cut, "no leader has contacted this node");
 }
 
 #[test]
