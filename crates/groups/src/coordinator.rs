@@ -115,7 +115,7 @@ impl<R> Coordinator<R> {
             self.groups.remove(context.name).unwrap_or_else(|| (Group::new(stored.clone(), context.now), 0));
         self.bytes -= bytes;
         if !group.is_proposing && group.stored != stored {
-            reload(&mut group, "an earlier change has arrived late", context);
+            reload(&mut group, "an earlier change was applied late", context);
         }
         (group, bytes)
     }
@@ -178,6 +178,6 @@ fn reload<R>(group: &mut Group<R>, reason: &str, context: &mut Context<'_, R>) {
     let new_ids =
         group.sessions.keys().filter(|id| group.stored.member(id).is_none() && next.stored.member(id).is_none());
     next.offered_ids = new_ids.map(|id| (id.clone(), context.now + OFFER_TIMEOUT)).collect();
-    group.abandon(&format!("the log does not take the change of the group: {reason}"), context);
+    group.abandon(&format!("cannot store the group's state: {reason}"), context);
     *group = next;
 }

@@ -110,8 +110,8 @@ impl<R> Group<R> {
         let own = &member.protocols;
         let theirs = &self.protocol_type;
         let reason = format!(
-            "the member has the {protocol_type} strategies {own:?}, and the group the {theirs} strategies {common:?}; \
-             give the member one of these"
+            "the member has {protocol_type} strategies {own:?}, but the group has {theirs} strategies {common:?}; \
+             configure the member with one of the group's strategies"
         );
         Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into())
     }

@@ -55,7 +55,7 @@ impl<R> Group<R> {
         } else if is_late && owes_join {
             Some("the member did not join within the rebalance timeout")
         } else if is_late && owes_assignments {
-            Some("the group's leader sent no assignments within the rebalance timeout")
+            Some("the group leader sent no assignments within the rebalance timeout")
         } else {
             None
         }

@@ -23,9 +23,9 @@ pub const ELEMENTS_MAX: usize = 40_000;
 /// Why bytes are not a valid message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadMessage {
-    #[error("the message lacks at least {missing} bytes")]
+    #[error("the message is truncated: at least {missing} bytes are missing")]
     Short { missing: usize },
-    #[error("a field has the length {found}, expected at least 0")]
+    #[error("a field has length {found}, expected at least 0")]
     Length { found: i32 },
     #[error("a varint has more than 5 bytes, or is larger than {}", i32::MAX)]
     Varint,

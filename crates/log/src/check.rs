@@ -356,7 +356,7 @@ impl CheckedLog {
     pub fn replay_starts_at(&self) -> usize {
         let next = self.committed.map_or(0, |index| index + 1);
         let starts = self.segments.iter().rposition(|segment| segment.info.first_index <= next);
-        starts.expect("the first segment starts behind a committed entry")
+        starts.expect("the first segment starts after a committed entry")
     }
 }
 

@@ -152,7 +152,7 @@ pub(crate) fn lacks_record(segment: &Segment) -> ReadError {
     ReadError::Damaged(Damage {
         file: segment.store_path.clone(),
         position: STORE_HEADER_BYTES,
-        what: "the segment lacks a record that belongs into it",
+        what: "a record is missing from its segment",
         first_index: segment.first_index,
         next_index: None,
     })

@@ -76,7 +76,7 @@ pub enum OpenError {
     /// Copies for a repair differ from the entries that the store contained. The store was not changed.
     #[error("copies of entries {from}..{to} cannot repair {}: {what}", path.display())]
     BadCopy { path: PathBuf, from: u64, to: u64, what: &'static str },
-    #[error("{} already has the data of a node; nothing was changed; use another directory", path.display())]
+    #[error("{} already contains a node's data; nothing was changed; use another directory", path.display())]
     Taken { path: PathBuf },
     /// See [`DataDir::create_unfinished`](crate::DataDir::create_unfinished).
     #[error(
@@ -114,7 +114,7 @@ fn remedy(path: &Path) -> &'static str {
 /// Says what to do, for errors whose text does not say it.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::ReadOnlyFilesystem => "; nothing was changed; mount it for writing, or use another directory",
+        io::ErrorKind::ReadOnlyFilesystem => "; nothing was changed; mount it read-write, or use another directory",
         io::ErrorKind::PermissionDenied => "; the user of this process needs permission to read and write there",
         _ => "",
     }

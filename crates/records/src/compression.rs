@@ -55,7 +55,7 @@ impl Compression {
             Compression::None => return Ok(bytes),
             Compression::Gzip => read(flate2::bufread::GzDecoder::new(&mut rest), max),
             Compression::Snappy => snappy(std::mem::take(&mut rest), max),
-            Compression::Lz4 if !rest.starts_with(LZ4_FRAME) => Err(io::Error::other("they are no LZ4 frame")),
+            Compression::Lz4 if !rest.starts_with(LZ4_FRAME) => Err(io::Error::other("not an LZ4 frame")),
             Compression::Lz4 if rest.get(LZ4_FRAME.len()).is_some_and(|flags| flags & LZ4_INDEPENDENT_BLOCKS == 0) => {
                 Err(io::Error::other("the frame has linked blocks, expected independent ones"))
             }
@@ -96,7 +96,7 @@ fn snappy(mut bytes: &[u8], max: usize) -> io::Result<Option<Vec<u8>>> {
     let mut out = Vec::new();
     if has_blocks {
         let blocks = bytes[SNAPPY_BLOCKS.len()..].strip_prefix(SNAPPY_VERSIONS);
-        bytes = blocks.ok_or_else(|| io::Error::other("the header has other versions than 1 and 1"))?;
+        bytes = blocks.ok_or_else(|| io::Error::other("unsupported header versions, expected 1 and 1"))?;
     }
 
     while !bytes.is_empty() {

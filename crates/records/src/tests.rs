@@ -58,7 +58,7 @@ fn each_error_names_the_value_and_what_was_expected() {
     let mut flipped = changed(&[]);
     flipped[100] ^= 1;
     let mut cases = vec![
-        (vec![0; 60], "60 bytes, and its header alone needs 61"),
+        (vec![0; 60], "60 bytes, but its header alone needs 61"),
         (flipped, "the checksum of the batch is 0x"),
         (changed(&[]).repeat(2), "the length of the batch is"),
         (changed(&[(batch::MAGIC, 1)]), "magic byte of the batch is 1, expected 2"),
@@ -73,14 +73,14 @@ fn each_error_names_the_value_and_what_was_expected() {
         (changed(&[(65, 2)]), "record 0 of the batch has an invalid offset delta"),
     ];
     let with = |codec, records: &[u8]| sealed([&ours(codec).bytes()[..crate::HEADER_BYTES], records].concat()).to_vec();
-    cases.push((with(Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x02\0\0\0\x02"), "other versions than 1 and 1"));
+    cases.push((with(Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x02\0\0\0\x02"), "unsupported header versions"));
     cases.push((with(Compression::Lz4, &[0x04, 0x22, 0x4d, 0x18, 0x40]), "linked blocks"));
     for codec in &Compression::ALL[1..] {
         let whole = ours(*codec).bytes().clone();
-        cases.push((sealed(whole[..whole.len() - 4].to_vec()).to_vec(), "do not decompress"));
+        cases.push((sealed(whole[..whole.len() - 4].to_vec()).to_vec(), "cannot decompress"));
         let bomb = recode(Batch::from_iter([vec![0; 1 << 20]]), *codec).unwrap().1;
         cases.push((bomb.bytes().to_vec(), "decompress to more than the limit of 1048576 bytes"));
-        cases.push((sealed([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "do not decompress"));
+        cases.push((sealed([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "cannot decompress"));
     }
     for (bytes, said) in cases {
         let error = Batch::parse(bytes.into()).and_then(|batch| recode(batch, Compression::None)).unwrap_err();

@@ -7,10 +7,10 @@ const NAME_BYTES_MAX: usize = 249;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadTopicName {
-    #[error("the name of the topic has {0} bytes, expected 1 to {NAME_BYTES_MAX}")]
+    #[error("the topic name has {0} bytes, expected 1 to {NAME_BYTES_MAX}")]
     Length(usize),
     /// Has at most the first 40 characters of the name.
-    #[error("{0:?} cannot name a topic: use only a-z, A-Z, 0-9, `.`, `_` and `-`, and neither `.` nor `..` alone")]
+    #[error("{0:?} is not a valid topic name: use only a-z, A-Z, 0-9, `.`, `_` and `-`, but not just `.` or `..`")]
     Characters(String),
 }
 
@@ -29,7 +29,7 @@ pub fn check_topic_name(name: &str) -> Result<(), BadTopicName> {
 
 /// Has at most the first 40 characters of the name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{start:?} ({bytes} bytes) cannot name a group: use 1 to {NAME_BYTES_MAX} bytes without control characters")]
+#[error("{start:?} ({bytes} bytes) is not a valid group id: use 1 to {NAME_BYTES_MAX} bytes, no control characters")]
 pub struct BadGroupName {
     start: String,
     bytes: usize,

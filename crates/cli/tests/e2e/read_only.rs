@@ -25,7 +25,7 @@ fn a_read_only_directory_is_refused_by_a_node_and_checked_by_verify() {
         let stderr = text(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{stderr}");
         assert!(stderr.contains(&format!("data directory: cannot {what} {dir}: ")), "{stderr}");
-        assert!(stderr.contains("Read-only file system") && stderr.contains("mount it for writing, or "), "{stderr}");
+        assert!(stderr.contains("Read-only file system") && stderr.contains("mount it read-write, or "), "{stderr}");
     }
     assert!(text(&must(&["node", "verify", shown], b"")).contains(", 1 record"));
 

@@ -47,7 +47,7 @@ impl Index {
                 match read_pages(&*file, bytes as u64) {
                     Ok(()) => file,
                     Err(error) => {
-                        tracing::warn!(%error, "an index file cannot be read; the node builds it again from the store");
+                        tracing::warn!(%error, "an index file cannot be read; rebuilding it from the store");
                         disk.remove(path)?;
                         disk.open(path, OpenMode::CreateNew)?
                     }

@@ -90,7 +90,7 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
         let position = scan.end;
         let Some(batch) = batch_header(bytes, salt, position, scan.number(), scan.after.next_index()) else {
             if !bytes.only_zeros(position) {
-                scan.bad = Some(scan.bad(bytes, salt, "no sound batch header"));
+                scan.bad = Some(scan.bad(bytes, salt, "no valid batch header"));
             }
             return scan;
         };

@@ -15,17 +15,17 @@ pub enum Refusal {
     SequenceGap { sequence: u64, expected: u64 },
     #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
     EpochTooOld { epoch: u64, current: u64 },
-    #[error("the log does not know the producer {id}")]
+    #[error("unknown producer id {id}")]
     ProducerForgotten { id: u64 },
     #[error("another producer has this id")]
     ProducerExists,
     #[error("the topic was deleted")]
     UnknownTopic,
-    #[error("the topic exists already")]
+    #[error("the topic already exists")]
     TopicExists,
-    #[error("only a mirror writes the topic")]
+    #[error("the topic is read-only: only its mirror can write to it")]
     Mirrored,
-    #[error("the topic is writable, so no mirror may write it")]
+    #[error("the topic is writable, so a mirror cannot write to it")]
     NotMirrored,
     #[error(transparent)]
     Topic(#[from] BadTopic),
@@ -48,15 +48,15 @@ pub enum BadGroup {
     Generation { given: u32, current: u32 },
     #[error("the group has no member with this id")]
     UnknownMember,
-    #[error("another member has taken over the instance id of this one")]
+    #[error("the member was fenced: another member has joined with the same instance id")]
     FencedInstance,
     #[error("the members have no assignments yet")]
     Rebalancing,
-    #[error("the topic is newer than the assignments: the member must join again")]
+    #[error("the topic is newer than the assignments: the member must rejoin")]
     NewTopic,
-    #[error("the group has members ({members} now): stop them first; a killed one counts until its session ends")]
+    #[error("the group has members ({members} now): stop them first; a killed one stays until its session expires")]
     HasMembers { members: usize },
-    #[error("the metadata of an offset has {bytes} bytes, the limit is {max}")]
+    #[error("the offset metadata has {bytes} bytes, the limit is {max}")]
     Metadata { bytes: usize, max: usize },
     #[error("the cluster has {max} groups, which is the limit for the leader's `memory`")]
     TooManyGroups { max: usize },
@@ -73,7 +73,7 @@ pub enum BadGroup {
 /// Why a topic cannot be created, changed or deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum BadTopic {
-    #[error("no topic can have this name")]
+    #[error("invalid topic name")]
     Name,
     #[error("the cluster has {max} topics, which is the limit for the leader's `memory`")]
     TooManyTopics { max: usize },
@@ -87,7 +87,7 @@ pub enum BadTopic {
     TooFewPartitions { wanted: u32, min: u32 },
     #[error("the topic `default` always exists, and has one partition")]
     Default,
-    #[error("the source of the mirror has {bytes} bytes, the limit is {max}")]
+    #[error("the mirror source has {bytes} bytes, the limit is {max}")]
     MirrorSource { bytes: usize, max: usize },
     #[error("the offset is {offset}, the limit is {max}")]
     Offset { offset: u64, max: u64 },

@@ -239,7 +239,7 @@ impl Topics {
 
     /// `bytes` is the length of the batch's frame.
     pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64, timestamp_ms_max: u64) {
-        let partition = self.partitions.get_mut(&placement.partition).expect("the fold has just found the partition");
+        let partition = self.partitions.get_mut(&placement.partition).expect("`decide` has just found the partition");
         let PartitionState { id, first_offset, next_offset, .. } = *partition;
         assert!(first_offset <= next_offset, "partition {id} starts at {first_offset}, past its end {next_offset}");
         assert_eq!(placement.first_offset, next_offset, "the batch does not start at the end of partition {id}");
