@@ -8,13 +8,13 @@
 //! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
 //! the stream waits until the partition reaches it.
 
-use crate::consume::{Fetched, Field, Reader, Shape, is_overtaken};
+use crate::consume::{Fetched, Field, Shape, is_start_trimmed, start_time_ms};
+use crate::read::{Reader, while_serving};
 use crate::traffic::OpenTail;
 use futures_util::Stream;
 use futures_util::stream::unfold;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start};
-use seedlog_auth::Action;
 use seedlog_runtime::buggify;
 use seedlog_runtime::memory::Charge;
 use std::collections::VecDeque;
@@ -54,23 +54,33 @@ pub(crate) async fn consume_stream(
     let ahead = VecDeque::new();
     let tail =
         Tail { reader, request, shape, next, may_move: false, ahead, charge: Charge::default(), ended: false, open };
+
     Ok(unfold(tail, |mut tail| async move {
-        if tail.ended {
-            return None;
-        }
-        let response = tail.response().await;
-        if tail.ahead.is_empty() {
-            (tail.ahead, tail.charge) = Default::default();
-        }
-        tail.ended = response.is_err();
-        if let Some(next) = tail.next {
-            tail.open.is_at(next - tail.ahead.len() as u64);
-        }
-        Some((response, tail))
+        let item = tail.next_item().await?;
+        Some((item, tail))
     }))
 }
 
 impl Tail {
+    /// `None` after an error.
+    async fn next_item(&mut self) -> Option<Result<ConsumeResponse, ApiError>> {
+        if self.ended {
+            return None;
+        }
+        let response = self.response().await;
+        self.ended = response.is_err();
+
+        if self.ahead.is_empty() {
+            // An idle tail keeps no buffer.
+            self.ahead = VecDeque::new();
+            self.charge = Charge::default();
+        }
+        if let Some(next) = self.next {
+            self.open.is_at(next - self.ahead.len() as u64);
+        }
+        Some(response)
+    }
+
     async fn response(&mut self) -> Result<ConsumeResponse, ApiError> {
         if self.shape.field != Field::Record {
             return self.read(self.shape).await;
@@ -102,11 +112,9 @@ impl Tail {
         };
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
-            if self.reader.partition.range().1 <= from && !buggify!("woken_for_nothing") {
-                self.reader.while_in_service(self.reader.partition.wait_for(from)).await?;
+            if self.reader.end() <= from && !buggify!("woken_for_nothing") {
+                self.reader.wait(from).await?;
             }
-            // The access control list may have changed since the stream began.
-            self.reader.service.open(Action::Consume, &self.request.topic)?;
             match self.reader.fetch(from, shape).await {
                 Ok(Fetched { response, next, charge }) => {
                     self.charge = charge;
@@ -114,7 +122,7 @@ impl Tail {
                     self.may_move = false;
                     return Ok(response);
                 }
-                Err(error) if self.may_move && is_overtaken(&error, &self.request) => from = self.begin().await?,
+                Err(error) if self.may_move && is_start_trimmed(&error, &self.request) => from = self.begin().await?,
                 // Woken too early: wait again.
                 Err(ApiError::OffsetOutOfRange { next, .. }) if next <= from => {}
                 Err(error) => return Err(error),
@@ -125,23 +133,27 @@ impl Tail {
     /// Sets and returns the offset to start from. Waits if the log has no record of the requested time yet.
     async fn begin(&mut self) -> Result<u64, ApiError> {
         let Tail { reader, request, .. } = self;
-        let (start, has_records) = match request.start() {
-            Start::Time => match reader.since(request).await? {
-                none if none.is_empty() => (reader.wait_for_start(none.end, request).await?, false),
-                offsets => (offsets.start, true),
-            },
-            Start::Earliest => {
-                // A node that lags would wait at an offset that was trimmed long ago. A tail also works without a
-                // leader.
-                let (first, next) = reader.partition.range();
-                if first == next {
-                    _ = reader.while_in_service(reader.partition.confirmed_range()).await?;
-                }
-                let (first, next) = reader.partition.range();
-                (first, first < next)
+        let mut has_records = false;
+        let start = match request.start() {
+            Start::Time => {
+                let time_ms = start_time_ms(request);
+                let offsets = reader.offsets_since(time_ms).await?;
+                has_records = !offsets.is_empty();
+                if has_records { offsets.start } else { reader.wait_for_time(offsets.end, time_ms).await? }
             }
-            _ => (reader.start(request).await?, false),
+            Start::Earliest => {
+                // A lagging node would wait at an offset that was trimmed long ago, so it first tries to catch up. If
+                // that fails, the tail starts anyway: it also works without a leader.
+                if reader.offsets()?.is_empty() {
+                    _ = while_serving(&reader.service, reader.confirmed_end()).await?;
+                }
+                let offsets = reader.offsets()?;
+                has_records = !offsets.is_empty();
+                offsets.start
+            }
+            _ => reader.start(request).await?,
         };
+
         self.next = Some(start);
         self.may_move = has_records;
         Ok(start)

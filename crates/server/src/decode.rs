@@ -1,11 +1,13 @@
-//! Decodes batches for the clients that read single records.
+//! Decodes batches for the node's own checks and searches, and for the clients that read single records.
 
-use crate::limits::READ_RECORDS_MAX;
+use crate::limits::{Limits, READ_RECORDS_MAX};
+use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_log::PartitionId;
 use seedlog_records::{BadBatch, Batch, Compression, Records};
+use seedlog_runtime::blocking;
 use seedlog_runtime::memory::Budget;
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -14,6 +16,28 @@ use std::sync::Mutex;
 const SHARED_BYTES_MAX: usize = 64 << 10;
 /// Keeps the search in the cache short.
 const CACHED_MAX: usize = 256;
+
+impl Service {
+    /// Runs `read`, which goes through the records of `batch`. Even a small compressed batch can take milliseconds, so
+    /// it is read on a blocking thread, where it cannot delay Raft.
+    pub(crate) async fn examine<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
+        &self,
+        batch: Batch,
+        read: impl FnOnce(Batch, &Limits) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
+        if batch.compression()? == Compression::None {
+            return read(batch, self.limits());
+        }
+
+        let permit = self.decompressions().acquire_owned().await;
+        let limits = self.limits().clone();
+        let read_with_permit = move || {
+            let _permit = permit;
+            read(batch, &limits)
+        };
+        blocking(read_with_permit).await
+    }
+}
 
 /// Keeps the last decompressed batches, so that a client that reads record by record does not decompress each time.
 #[derive(Default)]

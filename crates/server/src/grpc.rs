@@ -2,11 +2,11 @@
 
 use crate::backup::backup;
 use crate::call::{self, Call, Method};
-use crate::consume::Reader;
 use crate::consume_stream::consume_stream;
 use crate::leader_hint;
 use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
 use crate::produce_stream::pump;
+use crate::read::Reader;
 use crate::scrub::scrub;
 use crate::service::Service;
 use futures_util::stream::BoxStream;

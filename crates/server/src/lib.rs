@@ -37,6 +37,7 @@ mod partitioning;
 mod produce;
 mod produce_stream;
 mod program;
+mod read;
 #[cfg(any(feature = "http", not(madsim)))]
 mod readiness;
 #[cfg(not(madsim))]
@@ -52,6 +53,7 @@ mod topic_configs;
 mod topics;
 mod traffic;
 mod valid_batch;
+mod write;
 
 pub use client_addrs::{BadClientAddrs, ClientAddrs};
 pub use endpoints::{Endpoints, Stage};

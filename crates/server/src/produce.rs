@@ -6,17 +6,18 @@ use crate::open::{Opened, Target};
 use crate::partitioning;
 use crate::service::Service;
 use crate::valid_batch::ValidBatch;
+use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, encode};
 use seedlog_auth::Action;
-use seedlog_log::{Append, Conditions, Refusal, TopicId};
-use seedlog_raft::{ProduceError, Produced, Topic};
-use seedlog_records::{BadBatch, Batch, Compression, ProducerSequence};
+use seedlog_log::{Append, Conditions, TopicId};
+use seedlog_raft::{Produced, Topic};
+use seedlog_records::{Batch, Compression, ProducerSequence};
+use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;
-use seedlog_runtime::{blocking, clock};
 
-/// A valid request.
-pub(crate) struct Write<'a> {
+/// A request whose fields and records have passed their checks.
+pub(crate) struct ValidRequest<'a> {
     service: &'a Service,
     opened: Opened<'a>,
     topic_id: Option<TopicId>,
@@ -35,24 +36,22 @@ impl Service {
     /// in the log.
     pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
         let name = std::mem::take(&mut request.topic);
-        let write = self.checked(self.open(Action::Produce, &name)?, request).await?;
+        let opened = self.open(Action::Produce, &name)?;
+        let request = self.validate(opened, request).await?;
         if self.stopping().is_set() {
             return Err(ApiError::ShuttingDown);
         }
-        let mut target = write.target().await?;
-        let bytes = self.traffic().requested(&write.append);
-        let mut may_resolve_again = write.topic_id.is_none();
-        loop {
-            match target.partition.produce_for(self.trace(), write.append.clone()).await {
-                Ok(produced) => return Ok(self.appended(produced, &target, bytes)),
-                // This node knew a deleted topic, and nothing was appended. The request means the current topic.
-                Err(ProduceError::Refused(Refusal::UnknownTopic)) if may_resolve_again => {
-                    target = Box::pin(write.confirmed_target()).await?;
-                    may_resolve_again = false;
-                }
-                Err(error) => return Err(self.produce_error(error, &name)),
-            }
+
+        let mut target = request.target().await?;
+        let write = Write::new(self, &name, request.append.clone());
+        let mut outcome = write.commit_with_retries(&target.partition).await;
+
+        // This node still knew a deleted topic, and nothing was appended. Without an id, the current topic is meant.
+        if matches!(outcome, Err(ApiError::TopicDeleted { .. })) && request.topic_id.is_none() {
+            target = Box::pin(request.confirmed_target()).await?;
+            outcome = write.commit_with_retries(&target.partition).await;
         }
+        Ok(produce_response(outcome?, &target))
     }
 
     /// # Errors
@@ -65,18 +64,20 @@ impl Service {
     }
 
     /// Checks the fields and the records of a request to the topic `opened`.
-    pub(crate) async fn checked<'a>(
+    pub(crate) async fn validate<'a>(
         &'a self,
         opened: Opened<'a>,
         request: ProduceRequest,
-    ) -> Result<Write<'a>, ApiError> {
+    ) -> Result<ValidRequest<'a>, ApiError> {
         let ProduceRequest { topic_id, partition, mirror, .. } = request;
         if mirror {
             self.open(Action::Admin, opened.name())?;
         }
+
         let _growth = self.caller().account.charge(16 * request.records.len());
         let append = unchecked(request)?;
         let valid = self.examine(append.batch, ValidBatch::new::<ApiError>).await?;
+
         let check_limits = || {
             // All partitions have the same limits, and a batch with a sequence names its partition.
             let partition = opened.local(topic_id).and_then(|topic| topic.partition(partition.unwrap_or(0)));
@@ -86,39 +87,24 @@ impl Service {
             Box::pin(self.confirm()).await?;
             check_limits()?;
         }
+
         let append = Append { batch: valid.batch, ..append };
-        Ok(Write { service: self, opened, topic_id, partition, append, _growth })
-    }
-
-    /// Lets `read` go through the records. A small compressed batch can take milliseconds, so it does not use the
-    /// threads of Raft.
-    pub(crate) async fn examine<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
-        &self,
-        batch: Batch,
-        read: impl FnOnce(Batch, &Limits) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, E> {
-        if batch.compression()? == Compression::None {
-            return read(batch, self.limits());
-        }
-        let turn = self.decompressions().acquire_owned().await;
-        let limits = self.limits().clone();
-        blocking(move || (read(batch, &limits), turn).0).await
-    }
-
-    /// Counts the records, and returns the response to their request. `bytes` is their size.
-    pub(crate) fn appended(&self, produced: Produced, target: &Target, bytes: u64) -> ProduceResponse {
-        let Produced { first_offset, count, repeated, .. } = produced;
-        if !repeated {
-            self.traffic().produced.add(count.into(), bytes);
-            self.note_disk_has_space();
-        }
-        let partition = target.number;
-        let topic_id = target.topic_id;
-        ProduceResponse { offset: first_offset, count, repeated, partition, topic_id, error: None }
+        Ok(ValidRequest { service: self, opened, topic_id, partition, append, _growth })
     }
 }
 
-impl Write<'_> {
+pub(crate) fn produce_response(produced: Produced, target: &Target) -> ProduceResponse {
+    ProduceResponse {
+        offset: produced.first_offset,
+        count: produced.count,
+        repeated: produced.repeated,
+        partition: target.number,
+        topic_id: target.topic_id,
+        error: None,
+    }
+}
+
+impl ValidRequest<'_> {
     /// The partition according to this node. If its topic is deleted, the log will refuse the records. Only an error
     /// needs the leader.
     pub async fn target(&self) -> Result<Target, ApiError> {
@@ -139,9 +125,11 @@ impl Write<'_> {
             && self.partition.unwrap_or(0) == 0
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
-        let topic = match suits_new_topic {
-            true => self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await?,
-            false => self.opened.confirmed(self.topic_id).await?,
+
+        let topic = if suits_new_topic {
+            self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await?
+        } else {
+            self.opened.confirmed(self.topic_id).await?
         };
         self.target_in(&topic).await
     }
@@ -155,6 +143,7 @@ impl Write<'_> {
         if self.partition.is_some() || partitions <= 1 || is_conditional() {
             return self.opened.partition_of(topic, self.partition);
         }
+
         let of_keys = move |batch, limits: &Limits| partitioning::of_keys(&batch, partitions, limits.batch_bytes_max);
         let number = self.service.examine(batch.clone(), of_keys).await?;
         let number = number.unwrap_or_else(|| self.service.round_robin().next(topic.id(), partitions));

@@ -14,13 +14,14 @@
 
 use crate::call::{Call, Method};
 use crate::open::Target;
+use crate::produce::produce_response;
 use crate::service::Service;
+use crate::write::{ProposedWrite, Write};
 use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Action;
 use seedlog_log::TopicId;
-use seedlog_raft::Pending;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -33,7 +34,7 @@ use tonic::Status;
 /// The memory of an unanswered request, without its records.
 const QUEUED_BYTES: usize = 1 << 10;
 
-type Answer = Result<ProduceResponse, Status>;
+type StreamItem = Result<ProduceResponse, Status>;
 
 /// A request whose response is due. Most are outcomes, and a box for each would cost more than the space.
 #[allow(clippy::large_enum_variant)]
@@ -41,13 +42,18 @@ enum Due {
     /// Raft has the request.
     Outcome { proposed: Proposed, topic: String, errors_in_answers: bool, call: Call },
     /// The response is known already, because the request was refused.
-    Answer(Answer),
+    Refused(StreamItem),
 }
 
 struct Proposed {
-    pending: Pending,
+    write: ProposedWrite,
     target: Target,
-    bytes: u64,
+}
+
+impl Due {
+    fn ends_stream(&self) -> bool {
+        matches!(self, Due::Refused(Err(_)))
+    }
 }
 
 /// Proposes requests until the stream of requests ends, the node stops, or a request fails and ends the stream. Then
@@ -59,7 +65,7 @@ struct Proposed {
 ///
 /// Proposed requests make progress by themselves. So the task waits only for the first one in flight: when that one is
 /// answered, most of the later ones are answered too, and they did not wake the task.
-pub(crate) async fn pump<S>(service: Service, requests: S, responses: mpsc::Sender<Answer>)
+pub(crate) async fn pump<S>(service: Service, requests: S, responses: mpsc::Sender<StreamItem>)
 where
     S: Stream<Item = Result<ProduceRequest, Status>> + Send,
 {
@@ -68,25 +74,27 @@ where
     let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
     let mut first = pin!(none_from(|due| service.respond(due)));
     let mut behind: VecDeque<Due> = VecDeque::new();
-    let mut answered: VecDeque<Answer> = VecDeque::new();
+    let mut unsent: VecDeque<StreamItem> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
     // Whether the request in `proposing` is the first one for its name.
     let mut is_new_name = false;
     let mut taking = true;
     let mut queues = service.caller().account.charge(0);
+
     loop {
-        queues.set((behind.capacity() + answered.capacity() + topic_ids.len()) * QUEUED_BYTES);
-        while let Some(response) = answered.pop_front() {
+        queues.set((behind.capacity() + unsent.capacity() + topic_ids.len()) * QUEUED_BYTES);
+        while let Some(response) = unsent.pop_front() {
             let last = response.is_err();
             match responses.try_send(response) {
                 Ok(()) if !last => {}
                 Ok(()) | Err(TrySendError::Closed(_)) => return,
                 Err(TrySendError::Full(response)) => {
-                    answered.push_front(response);
+                    unsent.push_front(response);
                     break;
                 }
             }
         }
+
         if first.is_none()
             && let Some(due) = behind.pop_front()
         {
@@ -94,24 +102,26 @@ where
         }
         if taking && proposing.is_none() && service.stopping().is_set() {
             taking = false;
-            behind.push_back(Due::Answer(Err(ApiError::ShuttingDown.into())));
+            behind.push_back(Due::Refused(Err(ApiError::ShuttingDown.into())));
             continue;
         }
-        if !taking && proposing.is_none() && first.is_none() && answered.is_empty() {
+        if !taking && proposing.is_none() && first.is_none() && unsent.is_empty() {
             return;
         }
-        let room = behind.len() + answered.len() + usize::from(first.is_some()) < service.limits().in_flight_max;
+
+        let in_flight = behind.len() + unsent.len() + usize::from(first.is_some());
+        let has_capacity = in_flight < service.limits().in_flight_max;
         seedlog_runtime::select! {
-            (due, ends) = in_place(&mut proposing), if proposing.is_some() => {
+            due = in_place(&mut proposing), if proposing.is_some() => {
                 proposing.set(None);
                 // The refusal ends the stream: propose nothing after it.
-                taking &= !ends;
+                taking &= !due.ends_stream();
                 if is_new_name && let Due::Outcome { proposed, topic, .. } = &due {
                     topic_ids.insert(topic.clone(), proposed.target.topic_id);
                 }
                 behind.push_back(due);
             }
-            request = requests.next(), if taking && proposing.is_none() && room => match request {
+            request = requests.next(), if taking && proposing.is_none() && has_capacity => match request {
                 Some(Ok(mut request)) => {
                     let header = |name| Some(if name == TRACEPARENT { &*request.traceparent } else { &request.tracestate });
                     let call = service.begin_call(Method::ProduceStream, header);
@@ -125,17 +135,18 @@ where
                         service.begin_call(Method::ProduceStream, |_| None).end(Some(&error));
                     }
                     taking = false;
-                    behind.push_back(Due::Answer(Err(status)));
+                    behind.push_back(Due::Refused(Err(status)));
                 }
                 None => taking = false,
             },
             response = in_place(&mut first), if first.is_some() => {
                 first.set(None);
                 taking &= response.is_ok();
-                answered.push_back(response);
+                unsent.push_back(response);
             }
-            permit = responses.reserve(), if !answered.is_empty() => {
-                let (Ok(permit), Some(response)) = (permit, answered.pop_front()) else { return };
+            permit = responses.reserve(), if !unsent.is_empty() => {
+                let Ok(permit) = permit else { return };
+                let Some(response) = unsent.pop_front() else { return };
                 let last = response.is_err();
                 permit.send(response);
                 if last {
@@ -163,45 +174,53 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 }
 
 impl Service {
-    /// Proposes the batch. Returns the response that is due, and whether the stream ends with it.
-    async fn propose(&self, mut request: ProduceRequest, call: Call) -> (Due, bool) {
+    /// Proposes the batch. Returns the response that is due.
+    async fn propose(&self, mut request: ProduceRequest, call: Call) -> Due {
         let mut topic = std::mem::take(&mut request.topic);
         let errors_in_answers = request.errors_in_answers;
         // The name outlives the request's reservation. If the message has the field twice, the name has the capacity of
         // the longer value.
         topic.shrink_to_fit();
-        match self.proposed(&topic, request, &call).await {
-            Err(refused) => (Due::Answer(failure(refused, errors_in_answers, call)), !errors_in_answers),
-            Ok(proposed) => (Due::Outcome { proposed, topic, errors_in_answers, call }, false),
+
+        match self.validate_and_propose(&topic, request, &call).await {
+            Ok(proposed) => Due::Outcome { proposed, topic, errors_in_answers, call },
+            Err(refused) => Due::Refused(failure(refused, errors_in_answers, call)),
         }
     }
 
-    async fn proposed(&self, topic: &str, request: ProduceRequest, call: &Call) -> Result<Proposed, ApiError> {
+    async fn validate_and_propose(
+        &self,
+        topic: &str,
+        request: ProduceRequest,
+        call: &Call,
+    ) -> Result<Proposed, ApiError> {
         let opened = call.log_span().in_scope(|| self.open(Action::Produce, topic))?;
         let is_certain = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
-        let write = self.checked(opened, request).await?;
-        let target = if is_certain { write.target().await? } else { Box::pin(write.confirmed_target()).await? };
-        let bytes = self.traffic().requested(&write.append);
-        let pending = target.partition.propose_for(call.trace(), write.append).await;
-        Ok(Proposed { pending: pending.map_err(|refused| self.produce_error(refused, topic))?, target, bytes })
+        let request = self.validate(opened, request).await?;
+        let target = if is_certain { request.target().await? } else { Box::pin(request.confirmed_target()).await? };
+
+        let write = Write::new(self, topic, request.append).propose(&target.partition, call.trace()).await?;
+        Ok(Proposed { write, target })
     }
 
-    async fn respond(&self, due: Due) -> Answer {
+    async fn respond(&self, due: Due) -> StreamItem {
         match due {
-            Due::Answer(response) => response,
-            Due::Outcome { proposed, topic, errors_in_answers, call } => match proposed.pending.outcome().await {
-                Ok(produced) => {
-                    call.end(None::<&ApiError>);
-                    Ok(self.appended(produced, &proposed.target, proposed.bytes))
+            Due::Refused(response) => response,
+            Due::Outcome { proposed, topic, errors_in_answers, call } => {
+                match proposed.write.outcome(self, &topic).await {
+                    Ok(produced) => {
+                        call.end(None::<&ApiError>);
+                        Ok(produce_response(produced, &proposed.target))
+                    }
+                    Err(error) => failure(error, errors_in_answers, call),
                 }
-                Err(failed) => failure(self.produce_error(failed, &topic), errors_in_answers, call),
-            },
+            }
         }
     }
 }
 
 /// Ends the call, and returns its response.
-fn failure(error: ApiError, errors_in_answers: bool, call: Call) -> Answer {
+fn failure(error: ApiError, errors_in_answers: bool, call: Call) -> StreamItem {
     call.end(Some(&error));
     if errors_in_answers {
         Ok(ProduceResponse { error: Some(error.to_stream_error()), ..ProduceResponse::default() })

@@ -10,9 +10,7 @@ use super::succession::Succession;
 use super::topic_id::identify;
 use super::versions::Software;
 use crate::limits::READ_RECORDS_MAX;
-use crate::open::Target;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
+use crate::read::{ReadLimits, Reader};
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
 use seedlog_kafka::messages::{
@@ -20,10 +18,10 @@ use seedlog_kafka::messages::{
 };
 use seedlog_kafka::{Batches, ErrorCode};
 use seedlog_log::{PartitionId, StoredBatch};
-use seedlog_raft::Partition;
 use seedlog_records::HEADER_BYTES;
+use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
-use seedlog_runtime::{buggify, clock, select};
+use seedlog_runtime::select;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -47,20 +45,38 @@ pub struct Fetches {
 
 /// The progress of a request in one partition.
 struct Cursor {
-    name: String,
-    partition: Partition,
+    reader: Reader,
+    /// The next offset to read.
     next: u64,
-    /// How many bytes the client still takes from this partition.
-    room: usize,
+    /// How many bytes the client still accepts from this partition.
+    bytes_left: usize,
     batches: Batches,
     /// The broker that the client should ask instead. Clients drop the records that come with a redirect.
     redirect: Option<i32>,
 }
 
-/// The bytes of all batches in the response, and their limit.
-struct Size {
+/// One partition of a request. An error replaces its cursor.
+type Part = Result<Cursor, KafkaError>;
+
+/// The bytes of all batches in the response, and their limit. The first batch of a response may exceed all limits, so
+/// that each consumer makes progress.
+struct ResponseSize {
     bytes: usize,
     max: usize,
+}
+
+impl ResponseSize {
+    fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    fn bytes_left(&self) -> usize {
+        self.max.saturating_sub(self.bytes)
+    }
+
+    fn mark_full(&mut self) {
+        self.max = 0;
+    }
 }
 
 /// `interruption` ends the wait: a connection that its client has closed must not keep its memory, and a further
@@ -77,56 +93,156 @@ pub async fn fetch(
         let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog has no fetch sessions");
         return FetchResponse { error: handler.code(error), ..FetchResponse::default() };
     }
-    let wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0).min(handler.service.limits().wait_ms_max);
-    let deadline = clock::now() + Duration::from_millis(wait_ms.into());
-    let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-    handler.charge_memory(count * WAIT_BYTES).await;
-    let mut cursors = Vec::with_capacity(count);
-    let leadership = succession.check(&handler.service);
-    for topic in &request.topics {
-        for asked in &topic.partitions {
-            cursors.push(match leadership.clone() {
-                Ok(()) => Cursor::open(handler, topic, asked, &mut fetches.is_confirmed).await,
-                Err(moved) => Err(moved),
-            });
-        }
-    }
-    redirect(handler, software, &mut cursors, &mut fetches.redirects);
 
-    let mut size = Size { bytes: 0, max: bytes(request.max_bytes).min(Budget::current().fetch_bytes()) };
+    let requested_wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0);
+    let wait_ms = requested_wait_ms.min(handler.service.limits().wait_ms_max);
+    let deadline = clock::now() + Duration::from_millis(wait_ms.into());
+
+    let mut parts = open_all(handler, &request, succession, &mut fetches.is_confirmed).await;
+    redirect_backlog(handler, software, &mut parts, &mut fetches.redirects);
+
+    let bytes_min = byte_limit(request.min_bytes);
+    let bytes_max = byte_limit(request.max_bytes).min(Budget::current().fetch_bytes());
+    let mut size = ResponseSize { bytes: 0, max: bytes_max };
     let mut interruption = pin!(interruption);
     loop {
-        let is_complete = read_all(handler, &mut cursors, &mut size, &mut fetches.unserved).await;
-        if is_complete || size.bytes >= bytes(request.min_bytes) {
+        let must_respond = read_all(handler, &mut parts, &mut size, &mut fetches.unserved).await;
+        if must_respond || size.bytes >= bytes_min {
             break;
         }
+
         handler.call.waits();
-        let mut grown: FuturesUnordered<_> =
-            cursors.iter().flatten().map(|it| it.partition.wait_for(it.next)).collect();
-        select! {
-            () = clock::sleep_until(deadline) => break,
-            () = &mut interruption => break,
-            () = handler.service.stopping().wait() => break,
-            _ = handler.service.monitor().out_of_service() => break,
-            Some(()) = grown.next() => if handler.service.monitor().stop_reason().is_some() {
-                break;
-            },
+        let has_new_records = wait_for_records(handler, &parts, deadline, &mut interruption).await;
+        if !has_new_records {
+            break;
         }
     }
-    let mut results = cursors.into_iter().map(|cursor| cursor?.finish(handler));
-    let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().zip(&mut results).map(|(asked, result)| FetchedPartition {
-            partition: asked.partition,
-            aborted_transactions: (request.isolation_level == READ_COMMITTED).then(Vec::new),
-            ..result.unwrap_or_else(|error| failed(handler, error))
-        });
-        FetchTopic { name: topic.name.clone(), id: topic.id, partitions: partitions.collect() }
-    });
-    FetchResponse { topics: topics.collect(), ..FetchResponse::default() }
+
+    response(handler, &request, parts)
 }
 
-fn is_by_id(handler: &Handler) -> bool {
-    handler.version >= FETCH_BY_ID_FROM_VERSION
+/// Returns one part for each partition, in the order of the request.
+async fn open_all(
+    handler: &mut Handler,
+    request: &FetchRequest,
+    succession: &Succession,
+    is_confirmed: &mut bool,
+) -> Vec<Part> {
+    let partition_count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    handler.charge_memory(partition_count * WAIT_BYTES).await;
+
+    let leadership = succession.check(&handler.service);
+    let mut parts = Vec::with_capacity(partition_count);
+    for topic in &request.topics {
+        for asked in &topic.partitions {
+            let part = match &leadership {
+                Ok(()) => Cursor::open(handler, topic, asked, is_confirmed).await,
+                Err(moved) => Err(moved.clone()),
+            };
+            parts.push(part);
+        }
+    }
+    parts
+}
+
+/// Sends the partitions with unread records to a follower, if the client has a backlog.
+fn redirect_backlog(handler: &Handler, software: &Software, parts: &mut [Part], redirects: &mut Redirects) {
+    if handler.version < REDIRECT_FROM_VERSION || handler.service.monitor().leads().is_none() {
+        return;
+    }
+
+    let cursors = parts.iter().flatten();
+    let backlog_bytes = cursors.map(Cursor::backlog_bytes).fold(0, u64::saturating_add);
+    let Some(follower) = redirects.follower(&handler.service, software, backlog_bytes) else { return };
+
+    for cursor in parts.iter_mut().flatten() {
+        if cursor.backlog_bytes() > 0 && redirects.add(cursor.partition_id(), cursor.next) {
+            cursor.redirect = Some(follower);
+        }
+    }
+}
+
+/// Reads what each partition has. Returns true if the client must not wait: after an error, a limit or a redirect.
+async fn read_all(
+    handler: &mut Handler,
+    parts: &mut [Part],
+    size: &mut ResponseSize,
+    unserved: &mut Option<PartitionId>,
+) -> bool {
+    let mut must_respond = false;
+    let ordered = in_fair_order(parts, unserved.take());
+    let began = clock::now();
+    for part in ordered {
+        if !size.is_empty() && began.elapsed() > READING_MAX {
+            size.mark_full();
+        }
+        let Ok(cursor) = part else {
+            must_respond = true;
+            continue;
+        };
+
+        match cursor.read(handler, size).await {
+            Ok(Progress::AtEnd) => {}
+            Ok(Progress::RecordsLeft) => {
+                must_respond = true;
+                if unserved.is_none() && cursor.is_unserved() {
+                    *unserved = Some(cursor.partition_id());
+                }
+            }
+            Err(error) => {
+                must_respond = true;
+                *part = Err(error);
+            }
+        }
+    }
+    must_respond
+}
+
+/// Begins with the partition `first`, if there is one. Clients change the order of their partitions, so the others
+/// follow by id, wrapping around.
+fn in_fair_order(parts: &mut [Part], first: Option<PartitionId>) -> Vec<&mut Part> {
+    let mut ordered: Vec<&mut Part> = parts.iter_mut().collect();
+    if let Some(first) = first {
+        ordered.sort_by_key(|part| match part {
+            Ok(cursor) => cursor.partition_id().wrapping_sub(first),
+            Err(_) => 0,
+        });
+    }
+    ordered
+}
+
+/// Returns true if a partition should be read again, and false if the wait has ended for another reason.
+async fn wait_for_records(
+    handler: &Handler,
+    parts: &[Part],
+    deadline: Instant,
+    interruption: impl Future<Output = ()>,
+) -> bool {
+    let positions = parts.iter().flatten().map(|cursor| (&cursor.reader, cursor.next)).collect();
+    select! {
+        () = clock::sleep_until(deadline) => false,
+        () = interruption => false,
+        waited = Reader::wait_for_any(&handler.service, positions) => waited.is_ok(),
+    }
+}
+
+fn response(handler: &Handler, request: &FetchRequest, parts: Vec<Part>) -> FetchResponse {
+    let mut parts = parts.into_iter();
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for topic in &request.topics {
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for (asked, part) in topic.partitions.iter().zip(&mut parts) {
+            let mut fetched = match part.and_then(Cursor::finish) {
+                Ok(fetched) => fetched,
+                Err(error) => failed(handler, error),
+            };
+            fetched.partition = asked.partition;
+            fetched.aborted_transactions = (request.isolation_level == READ_COMMITTED).then(Vec::new);
+            partitions.push(fetched);
+        }
+        topics.push(FetchTopic { name: topic.name.clone(), id: topic.id, partitions });
+    }
+    FetchResponse { topics, ..FetchResponse::default() }
 }
 
 fn failed(handler: &Handler, error: KafkaError) -> FetchedPartition {
@@ -134,62 +250,33 @@ fn failed(handler: &Handler, error: KafkaError) -> FetchedPartition {
     FetchedPartition { error: handler.code(error), ..FetchedPartition::default() }
 }
 
-fn bytes(limit: i32) -> usize {
+fn is_by_id(handler: &Handler) -> bool {
+    handler.version >= FETCH_BY_ID_FROM_VERSION
+}
+
+/// A negative limit counts as 0.
+fn byte_limit(limit: i32) -> usize {
     limit.try_into().unwrap_or(0)
 }
 
-/// Sends the partitions with unread records to a follower, if the client has a backlog.
-fn redirect(
-    handler: &Handler,
-    software: &Software,
-    cursors: &mut [Result<Cursor, KafkaError>],
-    redirects: &mut Redirects,
-) {
-    if handler.version < REDIRECT_FROM_VERSION || handler.service.monitor().leads().is_none() {
-        return;
+async fn open_reader(handler: &Handler, topic: &FetchTopic<FetchPartition>, number: i32) -> Result<Reader, KafkaError> {
+    if !is_by_id(handler) {
+        return handler.reader(Some(Action::Consume), &topic.name, number).await;
     }
-    let behind = |cursor: &Cursor| cursor.partition.state().map_or(0, |state| bytes_behind(&state, cursor.next));
-    let behind_bytes = cursors.iter().flatten().map(behind).fold(0, u64::saturating_add);
-    let Some(follower) = redirects.follower(&handler.service, software, behind_bytes) else { return };
-    for cursor in cursors.iter_mut().flatten() {
-        if behind(cursor) > 0 && redirects.add(cursor.partition.id(), cursor.next) {
-            cursor.redirect = Some(follower);
-        }
+
+    let identified = identify(handler, topic.id).await?;
+    let reader = handler.reader(Some(Action::Consume), &identified.name, number).await?;
+    if identified.id != reader.topic_id {
+        return Err(ApiError::TopicDeleted { name: reader.topic }.into());
     }
+    Ok(reader)
 }
 
-/// Reads what each partition has. Returns true if the client should not wait: after an error, or at a limit.
-async fn read_all(
-    handler: &mut Handler,
-    cursors: &mut [Result<Cursor, KafkaError>],
-    size: &mut Size,
-    unserved: &mut Option<PartitionId>,
-) -> bool {
-    let mut in_turn: Vec<_> = cursors.iter_mut().collect();
-    if let Some(first) = unserved.take() {
-        // Clients change the order of their partitions, so the turns follow the ids.
-        in_turn.sort_by_key(|slot| slot.as_ref().ok().map(|cursor| cursor.partition.id().wrapping_sub(first)));
-    }
-    let began = clock::now();
-    let mut is_complete = false;
-    for slot in in_turn {
-        if size.bytes > 0 && began.elapsed() > READING_MAX {
-            size.max = 0;
-        }
-        if let Ok(cursor) = slot {
-            match cursor.read(handler, size).await {
-                Ok(has_more) => {
-                    is_complete |= has_more;
-                    if has_more && cursor.batches.0.is_empty() && cursor.redirect.is_none() {
-                        unserved.get_or_insert(cursor.partition.id());
-                    }
-                }
-                Err(error) => *slot = Err(error),
-            }
-        }
-        is_complete |= slot.is_err();
-    }
-    is_complete
+/// Where a cursor is after a read.
+enum Progress {
+    AtEnd,
+    /// A limit or a redirect has left records unread.
+    RecordsLeft,
 }
 
 impl Cursor {
@@ -200,89 +287,103 @@ impl Cursor {
         is_confirmed: &mut bool,
     ) -> Result<Cursor, KafkaError> {
         if *is_confirmed {
-            match Cursor::local(handler, topic, asked).await {
+            match Cursor::open_locally(handler, topic, asked).await {
+                // This node may lag: try again below.
                 Err(error) if error.code == ErrorCode::OFFSET_OUT_OF_RANGE => {}
                 opened => return opened,
             }
         }
+
         handler.confirm().await?;
         *is_confirmed = true;
-        Cursor::local(handler, topic, asked).await
+        Cursor::open_locally(handler, topic, asked).await
     }
 
-    async fn local(
+    /// Checks the offset against the records that this node has applied.
+    async fn open_locally(
         handler: &Handler,
         topic: &FetchTopic<FetchPartition>,
         asked: &FetchPartition,
     ) -> Result<Cursor, KafkaError> {
-        let identified = if is_by_id(handler) { Some(identify(handler, topic.id).await?) } else { None };
-        let name = identified.as_ref().map_or(&*topic.name, |identified| &identified.name);
-        let Target { partition, topic_id, .. } =
-            handler.partition(Some(Action::Consume), name, asked.partition).await?;
-        if identified.as_ref().is_some_and(|identified| identified.id != topic_id) {
-            return Err(ApiError::TopicDeleted { name: name.to_owned() }.into());
-        }
+        let reader = open_reader(handler, topic, asked.partition).await?;
 
         let next = asked.offset.cast_unsigned();
-        let room = bytes(asked.max_bytes);
-        let cursor =
-            Cursor { name: name.to_owned(), partition, next, room, batches: Batches::default(), redirect: None };
-        match cursor.range(handler)? {
-            (first, end) if (first..=end).contains(&next) => Ok(cursor),
-            (first, end) => Err(ApiError::OffsetOutOfRange { asked: next, first, next: end }.into()),
+        let offsets = reader.offsets()?;
+        if next < offsets.start || next > offsets.end {
+            return Err(ApiError::OffsetOutOfRange { asked: next, first: offsets.start, next: offsets.end }.into());
         }
+
+        let bytes_left = byte_limit(asked.max_bytes);
+        Ok(Cursor { reader, next, bytes_left, batches: Batches::default(), redirect: None })
     }
 
-    fn range(&self, handler: &Handler) -> Result<(u64, u64), ApiError> {
-        self.partition.local_range().map_err(|error| handler.service.read_error(error, &self.name))
-    }
-
-    /// Adds the next batches. Returns whether a limit has left records unread. The first batch of a response is
-    /// complete even beyond the limits, so that each reader makes progress.
-    async fn read(&mut self, handler: &mut Handler, size: &mut Size) -> Result<bool, KafkaError> {
-        let end = self.range(handler)?.1;
-        let room = self.room.min(size.max.saturating_sub(size.bytes));
-        if self.next >= end || self.redirect.is_some() || (room == 0 && size.bytes > 0) {
-            return Ok(self.next < end);
+    /// Adds the next batches to the response, as far as the limits allow.
+    async fn read(&mut self, handler: &mut Handler, size: &mut ResponseSize) -> Result<Progress, KafkaError> {
+        let end = self.reader.offsets()?.end;
+        if self.next >= end {
+            return Ok(Progress::AtEnd);
         }
-        // The access control list may have changed during the wait.
-        handler.open(Some(Action::Consume), &self.name).await?;
-        let records_max = if buggify!("few_records") { 1 } else { READ_RECORDS_MAX };
-        handler.charge_memory(0).await;
-        let read = self.partition.read(self.next, records_max, room.max(1)).await;
-        let read = read.map_err(|error| handler.service.read_error(error, &self.name))?;
-        // The encoded response is a second copy, and a batch with its append time a third one.
-        let shows_append_time = self.partition.shows_append_time();
-        let memory: usize = read.iter().map(|stored| stored.batch.bytes().len() + BATCH_BYTES).sum();
-        handler.charge_memory(memory * (2 + usize::from(shows_append_time))).await;
-        for stored in read {
+        let bytes_max = self.bytes_left.min(size.bytes_left());
+        let is_full = bytes_max == 0 && !size.is_empty();
+        if is_full || self.redirect.is_some() {
+            return Ok(Progress::RecordsLeft);
+        }
+
+        // The encoded response is a second copy of a batch, and setting its append time makes a third one.
+        let shows_append_time = self.reader.partition.shows_append_time();
+        let copies = if shows_append_time { 3 } else { 2 };
+        let memory_of = |length| copies * (length + BATCH_BYTES);
+        let limits = ReadLimits::for_response(READ_RECORDS_MAX, bytes_max.max(1));
+        let batches = handler.batches(&self.reader, self.next, limits, memory_of).await?;
+
+        for stored in batches {
             let length = stored.batch.bytes().len();
-            let next = stored.next_offset();
-            if size.bytes > 0 && size.bytes + length > size.max {
+            if length > size.bytes_left() && !size.is_empty() {
                 // Further partitions would probably be read for nothing.
-                size.max = 0;
+                size.mark_full();
                 break;
             }
-            handler.service.traffic().consumed.add(next - self.next, (length - HEADER_BYTES) as u64);
-            self.next = next;
-            self.room = self.room.saturating_sub(length);
             size.bytes += length;
-            let StoredBatch { first_offset, append_time_ms, batch, .. } = stored;
-            let batch = if shows_append_time { batch.with_append_time(append_time_ms.cast_signed()) } else { batch };
-            self.batches.0.push((first_offset.cast_signed(), batch));
+            self.add(stored, shows_append_time);
         }
-        Ok(self.next < end)
+        Ok(if self.next < end { Progress::RecordsLeft } else { Progress::AtEnd })
     }
 
-    fn finish(self, handler: &Handler) -> Result<FetchedPartition, KafkaError> {
-        let (first, end) = self.range(handler)?;
+    fn add(&mut self, stored: StoredBatch, shows_append_time: bool) {
+        let length = stored.batch.bytes().len();
+        let record_count = stored.next_offset() - self.next;
+        self.reader.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
+        self.next = stored.next_offset();
+        self.bytes_left = self.bytes_left.saturating_sub(length);
+
+        let mut batch = stored.batch;
+        if shows_append_time {
+            batch = batch.with_append_time(stored.append_time_ms.cast_signed());
+        }
+        self.batches.0.push((stored.first_offset.cast_signed(), batch));
+    }
+
+    fn finish(self) -> Result<FetchedPartition, KafkaError> {
+        let offsets = self.reader.offsets()?;
         Ok(FetchedPartition {
-            high_watermark: end.cast_signed(),
-            last_stable_offset: end.cast_signed(),
-            log_start_offset: first.cast_signed(),
+            high_watermark: offsets.end.cast_signed(),
+            last_stable_offset: offsets.end.cast_signed(),
+            log_start_offset: offsets.start.cast_signed(),
             preferred_read_replica: self.redirect.unwrap_or(-1),
             batches: self.batches,
             ..FetchedPartition::default()
         })
+    }
+
+    fn partition_id(&self) -> PartitionId {
+        self.reader.partition.id()
+    }
+
+    fn backlog_bytes(&self) -> u64 {
+        self.reader.partition.state().map_or(0, |state| bytes_behind(&state, self.next))
+    }
+
+    fn is_unserved(&self) -> bool {
+        self.batches.0.is_empty() && self.redirect.is_none()
     }
 }

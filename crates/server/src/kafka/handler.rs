@@ -6,16 +6,18 @@
 use super::error::KafkaError;
 use crate::call::{Call, Method};
 use crate::open::{Opened, Target};
+use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::Action;
 use seedlog_kafka::{Api, ErrorCode};
+use seedlog_log::StoredBatch;
 use seedlog_raft::{Group, Topic};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 
 /// After so many parts, the handler lets other tasks run.
 const PARTS_IN_A_ROW: usize = 16;
@@ -24,6 +26,8 @@ const MESSAGES_MAX: usize = 256;
 
 pub struct Handler {
     pub service: Service,
+    /// The copy of `service` that the readers of this request share.
+    readers_service: OnceLock<Arc<Service>>,
     api: Api,
     pub version: i16,
     pub call: Call,
@@ -43,6 +47,7 @@ impl Handler {
         let call = service.begin_call(Method::Kafka(api), |_| None);
         Handler {
             service: service.clone().in_call(&call),
+            readers_service: OnceLock::new(),
             api,
             version,
             call,
@@ -106,9 +111,7 @@ impl Handler {
     pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
         self.begin_part().await;
         check_topic_name(name).map_err(|bad| KafkaError::new(self.code_of_invalid_name(), bad))?;
-        if self.was_denied.load(Relaxed) && !self.may(action, name) {
-            return Err(denied_again().into());
-        }
+        self.check_quietly(action, name)?;
 
         let opened = match action {
             Some(action) => self.service.open(action, name),
@@ -120,11 +123,16 @@ impl Handler {
         Ok(opened?)
     }
 
-    fn may(&self, action: Option<Action>, name: &str) -> bool {
-        match action {
+    /// After the first denial of a request, further ones end here, and are neither counted nor logged.
+    fn check_quietly(&self, action: Option<Action>, name: &str) -> Result<(), ApiError> {
+        if !self.was_denied.load(Relaxed) {
+            return Ok(());
+        }
+        let is_allowed = match action {
             Some(action) => self.service.may(&[action], name),
             None => self.service.may_see(name),
-        }
+        };
+        if is_allowed { Ok(()) } else { Err(denied_again()) }
     }
 
     /// Most of Kafka's APIs only look a name up, and do not check it.
@@ -177,6 +185,36 @@ impl Handler {
 
         let confirmed = self.topic(&opened).await?;
         Ok(opened.partition_of(&confirmed, number)?)
+    }
+
+    /// As [`Handler::partition`], for reading.
+    pub async fn reader(&self, action: Option<Action>, name: &str, number: i32) -> Result<Reader, KafkaError> {
+        let target = self.partition(action, name, number).await?;
+        let service = self.readers_service.get_or_init(|| Arc::new(self.service.clone()));
+        Ok(Reader::new(service.clone(), name, target))
+    }
+
+    /// [`Reader::batches`] as a part of this request. The batches are charged until the request ends.
+    pub async fn batches(
+        &mut self,
+        reader: &Reader,
+        from: u64,
+        limits: ReadLimits,
+        memory_of: impl Fn(usize) -> usize,
+    ) -> Result<Vec<StoredBatch>, KafkaError> {
+        self.begin_part().await;
+        self.check_quietly(Some(Action::Consume), &reader.topic)?;
+        self.charge.account().turn().await;
+
+        let read = reader.batches(from, limits, &mut self.charge, memory_of).await;
+        if matches!(read, Err(ApiError::PermissionDenied { .. })) {
+            self.was_denied.store(true, Relaxed);
+        }
+        let batches = read?;
+
+        // The charge also covers copies, which the caller may make only once their memory is free.
+        self.charge.account().turn().await;
+        Ok(batches)
     }
 }
 

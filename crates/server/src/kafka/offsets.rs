@@ -1,10 +1,11 @@
 //! ListOffsets: the start of a partition, its end, or its first record of a time. The leader confirms each request,
-//! because a reader takes an end that goes back for lost records.
+//! because a consumer treats an end that moves backwards as data loss.
 
 use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use crate::limits::{Limits, READ_BYTES_MAX, READ_RECORDS_MAX};
+use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_auth::Action;
@@ -13,7 +14,6 @@ use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
 use seedlog_log::{StoredBatch, Stretch};
-use seedlog_raft::{Partition, ReadError};
 use seedlog_records::Batch;
 use seedlog_runtime::memory::Charge;
 use std::cmp::Reverse;
@@ -50,17 +50,18 @@ async fn find(handler: &Handler, name: &str, query: &OffsetQuery) -> Result<List
     handler.confirm().await?;
     // A timestamp is a part of a record.
     let action = (query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP).then_some(Action::Consume);
-    let partition = handler.partition(action, name, query.partition).await?.partition;
-    let (first, end) = partition.local_range().map_err(|error| handler.service.read_error(error, name))?;
+    let reader = handler.reader(action, name, query.partition).await?;
+    let offsets = reader.offsets()?;
+
     match query.timestamp {
-        EARLIEST => Ok(listed(first, -1)),
-        LATEST => Ok(listed(end, -1)),
+        EARLIEST => Ok(listed(offsets.start, -1)),
+        LATEST => Ok(listed(offsets.end, -1)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
-            Ok(search_newest(handler, name, &partition).await?.unwrap_or_default())
+            Ok(search_newest(&reader).await?.unwrap_or_default())
         }
-        time_ms @ 0.. => match search(handler, name, &partition, time_ms).await? {
+        time_ms @ 0.. => match search(&reader, time_ms).await? {
             // Version 0 asks where to begin reading.
-            None if handler.version == 0 => Ok(listed(end, -1)),
+            None if handler.version == 0 => Ok(listed(offsets.end, -1)),
             found => Ok(found.unwrap_or_default()),
         },
         other => {
@@ -76,28 +77,23 @@ fn listed(offset: u64, timestamp: i64) -> ListedOffset {
 
 /// The first record whose timestamp is at least `time_ms`. The timestamps of producers have no order, so the search
 /// reads batches: usually those of one segment.
-async fn search(
-    handler: &Handler,
-    name: &str,
-    partition: &Partition,
-    time_ms: i64,
-) -> Result<Option<ListedOffset>, ApiError> {
-    let service = &handler.service;
-    let failed = |error| service.read_error(error, name);
-    if partition.shows_append_time() {
-        let offsets = partition.offsets_since(time_ms.cast_unsigned()).await.map_err(failed)?;
-        let first = Scan::new(service, name, partition, offsets).next().await?;
-        return Ok(first.map(|Scanned { stored, skipped }| {
-            listed(stored.first_offset + u64::from(skipped), stored.append_time_ms.cast_signed())
-        }));
+async fn search(reader: &Reader, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
+    if reader.partition.shows_append_time() {
+        let offsets = reader.offsets_since(time_ms.cast_unsigned()).await?;
+        let mut scan = Scan::new(reader, offsets);
+        let Some(Scanned { stored, skipped }) = scan.next().await? else { return Ok(None) };
+        let offset = stored.first_offset + u64::from(skipped);
+        return Ok(Some(listed(offset, stored.append_time_ms.cast_signed())));
     }
 
-    let (mut from, end) = partition.range();
-    while from < end
-        && let Some(stretch) = partition.stretches(from, time_ms.cast_unsigned(), 1).await.map_err(failed)?.pop()
-    {
+    let (mut from, end) = reader.partition.range();
+    while from < end {
+        let candidates = reader.partition.stretches(from, time_ms.cast_unsigned(), 1).await;
+        let mut candidates = candidates.map_err(|error| reader.api_error(error))?;
+        let Some(stretch) = candidates.pop() else { break };
+
         from = stretch.offsets.end;
-        if let Some(found) = first_in(Scan::new(service, name, partition, stretch.offsets), time_ms).await? {
+        if let Some(found) = first_in(Scan::new(reader, stretch.offsets), time_ms).await? {
             return Ok(Some(found));
         }
     }
@@ -105,12 +101,13 @@ async fn search(
 }
 
 async fn first_in(mut scan: Scan<'_>, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
-    let service = scan.service;
+    let service = &scan.reader.service;
     while let Some(Scanned { stored, skipped }) = scan.next().await? {
-        if Batch::timestamp_ms_max_of(stored.batch.bytes()) >= time_ms
-            && let Some((index, found_ms)) =
-                service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?
-        {
+        if Batch::timestamp_ms_max_of(stored.batch.bytes()) < time_ms {
+            continue;
+        }
+        let found = service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?;
+        if let Some((index, found_ms)) = found {
             return Ok(Some(listed(stored.first_offset + u64::from(index), found_ms)));
         }
     }
@@ -118,18 +115,18 @@ async fn first_in(mut scan: Scan<'_>, time_ms: i64) -> Result<Option<ListedOffse
 }
 
 /// The first record with the largest timestamp.
-async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> Result<Option<ListedOffset>, ApiError> {
-    let service = &handler.service;
-    let state = partition.state().map_err(|error| service.read_error(error, name))?;
+async fn search_newest(reader: &Reader) -> Result<Option<ListedOffset>, ApiError> {
+    let partition = &reader.partition;
+    let state = partition.state().map_err(|error| reader.api_error(error))?;
     if partition.shows_append_time() {
-        return search(handler, name, partition, state.last_time_ms.cast_signed()).await;
+        return search(reader, state.last_time_ms.cast_signed()).await;
     }
-    if let Some(found) = search(handler, name, partition, state.timestamp_ms_max.cast_signed()).await? {
+    if let Some(found) = search(reader, state.timestamp_ms_max.cast_signed()).await? {
         return Ok(Some(found));
     }
 
     // That record was deleted. The stretch that may have the largest timestamp of the others comes first.
-    let mut stretches = partition.stretches(0, 0, usize::MAX).await.map_err(|error| service.read_error(error, name))?;
+    let mut stretches = partition.stretches(0, 0, usize::MAX).await.map_err(|error| reader.api_error(error))?;
     stretches.sort_by_key(|stretch| Reverse(stretch.timestamp_ms_max));
     let rank = |found: &ListedOffset| (found.timestamp, Reverse(found.offset));
     let mut newest = ListedOffset::default();
@@ -137,14 +134,14 @@ async fn search_newest(handler: &Handler, name: &str, partition: &Partition) -> 
         if rank(&listed(offsets.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
             break;
         }
-        let found = newest_in_stretch(Scan::new(service, name, partition, offsets)).await?;
+        let found = newest_in_stretch(Scan::new(reader, offsets)).await?;
         newest = std::cmp::max_by_key(newest, found, rank);
     }
     Ok(Some(newest))
 }
 
 async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError> {
-    let service = scan.service;
+    let service = &scan.reader.service;
     let mut newest = ListedOffset::default();
     let mut newest_ms = newest.timestamp;
     let mut newest_batch = None;
@@ -183,9 +180,7 @@ async fn newest_in(service: &Service, Scanned { stored, skipped }: Scanned) -> R
 
 /// Reads the batches of a range of offsets, and leaves out those that are deleted meanwhile.
 struct Scan<'a> {
-    service: &'a Service,
-    name: &'a str,
-    partition: &'a Partition,
+    reader: &'a Reader,
     offsets: Range<u64>,
     buffered: VecDeque<StoredBatch>,
     charge: Charge,
@@ -198,9 +193,9 @@ struct Scanned {
 }
 
 impl<'a> Scan<'a> {
-    fn new(service: &'a Service, name: &'a str, partition: &'a Partition, offsets: Range<u64>) -> Scan<'a> {
-        let charge = service.caller().account.charge(0);
-        Scan { service, name, partition, offsets, buffered: VecDeque::new(), charge }
+    fn new(reader: &'a Reader, offsets: Range<u64>) -> Scan<'a> {
+        let charge = reader.service.caller().account.charge(0);
+        Scan { reader, offsets, buffered: VecDeque::new(), charge }
     }
 
     async fn next(&mut self) -> Result<Option<Scanned>, ApiError> {
@@ -210,14 +205,21 @@ impl<'a> Scan<'a> {
                 self.offsets.start = stored.next_offset();
                 return Ok(Some(Scanned { stored, skipped }));
             }
-            match self.partition.read(self.offsets.start, READ_RECORDS_MAX, READ_BYTES_MAX).await {
-                Ok(batches) => self.buffered = batches.into(),
-                Err(ReadError::OutOfRange { first, .. }) if first > self.offsets.start => self.offsets.start = first,
-                Err(error) => return Err(self.service.read_error(error, self.name)),
-            }
-            self.charge.set(self.buffered.iter().map(|stored| stored.batch.bytes().len()).sum());
+            self.refill().await?;
         }
         Ok(None)
+    }
+
+    async fn refill(&mut self) -> Result<(), ApiError> {
+        let from = self.offsets.start;
+        let limits = ReadLimits { records_max: READ_RECORDS_MAX, bytes_max: READ_BYTES_MAX };
+        self.charge.set(0);
+        match self.reader.batches(from, limits, &mut self.charge, |length| length).await {
+            Ok(batches) => self.buffered = batches.into(),
+            Err(ApiError::OffsetOutOfRange { first, .. }) if first > from => self.offsets.start = first,
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 }
 

@@ -1,7 +1,10 @@
 //! Produce and InitProducerId. Each partition of a request is one entry, with its own outcome.
 //!
-//! **A batch that may start at any sequence goes alone.** The state machine accepts such a batch from a producer that
-//! it has lost track of. If the batch before it has failed, the client would take the later success for an
+//! [`Writes::produce`] reads, checks and proposes the batches of a request. The connection then reads its next request,
+//! while [`Writes::respond`] waits for the outcomes.
+//!
+//! **A batch that may start at any sequence is proposed alone.** The state machine accepts such a batch from a producer
+//! that it has lost track of. If the batch before it has failed, the client would take the later success for an
 //! acknowledgement of both. So the node first waits for all earlier requests of the connection. If one of them has
 //! failed, the node refuses the batch and closes the connection, and the client sends its batches again in their order.
 
@@ -10,10 +13,10 @@ use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
 use super::responses::{Response, Responses};
 use super::succession::Succession;
-use crate::open::Target;
 use crate::service::Service;
 use crate::stopping::Stopping;
 use crate::valid_batch::ValidBatch;
+use crate::write::{ProposedWrite, Write};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
@@ -23,7 +26,7 @@ use seedlog_kafka::messages::{
 };
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_log::{Append, Conditions};
-use seedlog_raft::{Partition, Pending};
+use seedlog_raft::Partition;
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
 use seedlog_runtime::memory::Reservation;
@@ -35,35 +38,24 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The first version of Produce with record batches.
 const BATCHES_FROM_VERSION: i16 = 3;
 
-/// The partition of a batch, its bytes, and their memory.
-type Arrived = (Target, Bytes, Option<Reservation>);
-type Proposed = Result<Proposal, KafkaError>;
+/// A batch that the node has agreed to read.
+struct Admitted {
+    partition: Partition,
+    /// The memory of a large batch.
+    reservation: Option<Reservation>,
+}
+
+/// One partition of a request, after its batch was proposed or refused.
+struct Part {
+    number: i32,
+    proposal: Result<Proposal, KafkaError>,
+}
 
 struct Proposal {
     /// A task waits for each batch, because a batch keeps its share of the node's memory until its outcome is read.
     outcome: Task<Result<ProducedPartition, KafkaError>>,
     partition: Partition,
     producer: Option<ProducerSequence>,
-}
-
-impl Proposal {
-    /// The caller has the outcomes of all earlier batches of the connection.
-    ///
-    /// While the leader changes, a batch can overtake an earlier one that is then appended. librdkafka stops if the
-    /// batch after a success is out of order. So the client learns of a gap only if the gap is still the same.
-    async fn finish(self, handler: &Handler) -> Result<ProducedPartition, KafkaError> {
-        let outcome = self.outcome.await;
-        if let (Err(KafkaError { cause: ApiError::SequenceGap { expected, .. }, .. }), Some(sent)) =
-            (&outcome, self.producer)
-        {
-            handler.confirm().await?;
-            let now = self.partition.position_of(sent.id).filter(|now| now.epoch == sent.epoch);
-            if now.is_some_and(|now| u64::from(now.sequence) != *expected) {
-                return Err(ApiError::NotReady { what: "the batch has overtaken an earlier one".into() }.into());
-            }
-        }
-        outcome
-    }
 }
 
 /// The Produce requests of one connection.
@@ -88,98 +80,186 @@ impl Writes {
         succession: &Succession,
     ) -> io::Result<()> {
         let options: ProduceOptions = frame.field().await?;
+        // Once this is set, all remaining batches of the request fail with it.
         let mut refusal = check_options(&options, handler.version).err();
         if options.acks == 0 {
             succession.keep_open();
         } else if let Err(moved) = succession.check_write(&handler.service) {
             refusal.get_or_insert(moved);
         }
+
+        let topic_count = frame.count().await?;
         let mut topics = Vec::new();
-        for _ in 0..frame.count().await? {
-            let name: String = frame.field().await?;
-            let mut partitions = Vec::new();
-            handler.charge_memory(ELEMENT_BYTES + name.len()).await;
-            for _ in 0..frame.count().await? {
-                handler.charge_memory(2 * ELEMENT_BYTES).await;
-                let number = frame.field().await?;
-                let proposed = match read_batch(&handler, &mut frame, &name, number, refusal.as_ref()).await? {
-                    Ok(arrived) => self.propose(&handler, &name, arrived, responses).await,
-                    Err(refused) => Err(refused),
-                };
-                // Otherwise each further batch would wait for a leader, or for memory, again.
-                let is_unavailable = |error: &&KafkaError| error.code == ErrorCode::NOT_LEADER_OR_FOLLOWER;
-                refusal = refusal.or_else(|| proposed.as_ref().err().filter(is_unavailable).cloned());
-                partitions.push((number, proposed));
-                frame.skip_tags().await?;
-            }
-            frame.skip_tags().await?;
-            topics.push(ByTopic { name, partitions });
+        for _ in 0..topic_count {
+            let topic = self.produce_topic(&mut handler, &mut frame, &mut refusal, responses).await?;
+            topics.push(topic);
         }
         frame.skip(frame.left()).await?;
-        let correlation_id = (options.acks != 0).then_some(frame.header.correlation_id);
-        responses.push(self.clone().respond(handler, topics, correlation_id)).await;
+
+        let correlation_id = if options.acks == 0 { None } else { Some(frame.header.correlation_id) };
+        let response = self.clone().respond(handler, topics, correlation_id);
+        responses.push(response).await;
         Ok(())
+    }
+
+    /// Reads and proposes the batches of one topic. The bytes of a refused batch are skipped, and take no memory.
+    async fn produce_topic(
+        &self,
+        handler: &mut Handler,
+        frame: &mut Frame<'_>,
+        refusal: &mut Option<KafkaError>,
+        responses: &Responses,
+    ) -> io::Result<ByTopic<Part>> {
+        let name: String = frame.field().await?;
+        handler.charge_memory(ELEMENT_BYTES + name.len()).await;
+
+        let partition_count = frame.count().await?;
+        let mut partitions = Vec::new();
+        for _ in 0..partition_count {
+            handler.charge_memory(2 * ELEMENT_BYTES).await;
+            let number = frame.field().await?;
+            let length = frame.length("length of a batch", frame.left()).await?;
+
+            let admitted = match refusal {
+                Some(error) => Err(error.clone()),
+                None => admit(handler, &name, number, length).await,
+            };
+            let proposal = match admitted {
+                Ok(admitted) => {
+                    let bytes = frame.bytes(length).await?;
+                    self.propose(handler, &name, admitted, bytes, responses).await
+                }
+                Err(error) => {
+                    frame.skip(length).await?;
+                    Err(error)
+                }
+            };
+
+            // Each further batch would wait in vain for a leader, or for memory, too.
+            if let Err(error) = &proposal
+                && error.code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+                && refusal.is_none()
+            {
+                *refusal = Some(error.clone());
+            }
+            partitions.push(Part { number, proposal });
+            frame.skip_tags().await?;
+        }
+
+        frame.skip_tags().await?;
+        Ok(ByTopic { name, partitions })
     }
 
     async fn propose(
         &self,
         handler: &Handler,
-        name: &str,
-        (target, bytes, mut reservation): Arrived,
+        topic: &str,
+        admitted: Admitted,
+        bytes: Bytes,
         responses: &Responses,
-    ) -> Proposed {
+    ) -> Result<Proposal, KafkaError> {
         let service = &handler.service;
-        let batch = check_batch(handler, &target.partition, bytes).await?;
-        let any_start = batch.producer().is_some_and(|producer| target.partition.is_untracked(producer.id));
-        // The wait lasts while the client reads no response, and other clients must not wait for its reservation.
-        let _charge =
-            reservation.take_if(|_| any_start).map(|_| service.caller().account.charge(2 * batch.bytes().len()));
-        if any_start && (responses.drained().await.is_err() || self.has_failed.load(Relaxed)) {
-            self.closing.set();
-            return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() }.into());
+        let Admitted { partition, reservation } = admitted;
+        if let Some(reservation) = &reservation {
+            reservation.arrived();
         }
-        let count = batch.count();
+
+        let batch = check_batch(handler, &partition, bytes).await?;
+        let record_count = batch.count();
         let producer = batch.producer();
-        let partition = target.partition.clone();
-        let append = Append { partition: 0, conditions: Conditions { any_start, ..Conditions::default() }, batch };
-        let bytes = service.traffic().requested(&append);
-        let pending = target.partition.propose_for(service.trace(), append).await;
-        let pending = pending.map_err(|error| service.produce_error(error, name))?;
-        let outcome = Task::spawn(outcome(service.clone(), name.to_owned(), target, pending, count, bytes).boxed());
-        Ok(Proposal { outcome, partition, producer })
+
+        let any_start = producer.is_some_and(|producer| partition.is_untracked(producer.id));
+        let _charge;
+        if any_start {
+            // The wait lasts as long as the client reads no response, and other clients must not wait for its
+            // reservation. So the connection is charged instead.
+            if let Some(reservation) = reservation {
+                _charge = service.caller().account.charge(2 * batch.bytes().len());
+                drop(reservation);
+            }
+            self.wait_for_earlier_requests(responses).await?;
+        }
+
+        let conditions = Conditions { any_start, ..Conditions::default() };
+        let append = Append { partition: partition.id(), conditions, batch };
+        let write = Write::new(service, topic, append).propose(&partition, service.trace()).await?;
+
+        let outcome = wait_for_commit(service.clone(), topic.to_owned(), partition.clone(), write, record_count);
+        Ok(Proposal { outcome: Task::spawn(outcome.boxed()), partition, producer })
     }
 
-    /// Without a `correlation_id`, the client expects no response.
-    async fn respond(
-        self,
-        mut handler: Handler,
-        proposed: Vec<ByTopic<(i32, Proposed)>>,
-        correlation_id: Option<i32>,
-    ) -> Response {
-        let mut response = ProduceResponse::default();
-        let mut has_failed = false;
-        handler.forget_confirmation();
-        for topic in proposed {
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for (partition, proposed) in topic.partitions {
-                let produced = async { proposed?.finish(&handler).await }.await.unwrap_or_else(|error| {
-                    has_failed = true;
-                    let (error, error_message) = handler.report(Some(error));
-                    ProducedPartition { error, error_message, ..Default::default() }
-                });
-                partitions.push(ProducedPartition { partition, ..produced });
-            }
-            response.topics.push(ByTopic { name: topic.name, partitions });
-        }
-        self.has_failed.fetch_or(has_failed, Relaxed);
-        if has_failed && correlation_id.is_none() {
-            // The client can notice nothing else.
+    /// # Errors
+    /// If an earlier batch has failed, or the client is gone. The connection then closes.
+    async fn wait_for_earlier_requests(&self, responses: &Responses) -> Result<(), ApiError> {
+        let is_client_gone = responses.drained().await.is_err();
+        if is_client_gone || self.has_failed.load(Relaxed) {
             self.closing.set();
+            return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() });
         }
-        let response = correlation_id
-            .map(|id| Response::new(Api::Produce, &response, handler.version, id, handler.charge.account()));
+        Ok(())
+    }
+
+    /// Waits for the outcomes of a request. Without a `correlation_id`, the client expects no response.
+    async fn respond(self, mut handler: Handler, topics: Vec<ByTopic<Part>>, correlation_id: Option<i32>) -> Response {
+        // `Part::finish` needs a state that is newer than the outcomes of the earlier requests.
+        handler.forget_confirmation();
+
+        let mut message = ProduceResponse::default();
+        let mut has_failed = false;
+        for topic in topics {
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for part in topic.partitions {
+                let partition = part.number;
+                match part.finish(&handler).await {
+                    Ok(produced) => partitions.push(ProducedPartition { partition, ..produced }),
+                    Err(error) => {
+                        has_failed = true;
+                        let (error, error_message) = handler.report(Some(error));
+                        partitions.push(ProducedPartition { partition, error, error_message, ..Default::default() });
+                    }
+                }
+            }
+            message.topics.push(ByTopic { name: topic.name, partitions });
+        }
+
+        if has_failed {
+            self.has_failed.store(true, Relaxed);
+            if correlation_id.is_none() {
+                // With acks=0, a closed connection is the only way to tell the client.
+                self.closing.set();
+            }
+        }
+
+        let response = match correlation_id {
+            Some(id) => Response::new(Api::Produce, &message, handler.version, id, handler.charge.account()),
+            None => Response::default(),
+        };
         handler.end();
-        response.unwrap_or_default()
+        response
+    }
+}
+
+impl Part {
+    /// Returns the outcome for the client. The caller has the outcomes of all earlier batches of the connection.
+    async fn finish(self, handler: &Handler) -> Result<ProducedPartition, KafkaError> {
+        let proposal = self.proposal?;
+        let outcome = proposal.outcome.await;
+
+        // During a leader change, a batch can overtake an earlier one that is then appended. librdkafka stops if the
+        // batch after a success is out of order. So the client learns of a gap only if the gap is still the same.
+        if let Err(error) = &outcome
+            && let ApiError::SequenceGap { expected, .. } = error.cause
+            && let Some(sent) = proposal.producer
+        {
+            handler.confirm().await?;
+            if let Some(current) = proposal.partition.position_of(sent.id)
+                && current.epoch == sent.epoch
+                && u64::from(current.sequence) != expected
+            {
+                return Err(ApiError::NotReady { what: "the batch has overtaken an earlier one".into() }.into());
+            }
+        }
+        outcome
     }
 }
 
@@ -192,43 +272,33 @@ fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaErro
         let what = format!("acks is {}, expected -1, 0 or 1", options.acks);
         return Err(KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, what));
     }
-    if options.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) { Err(no_transactions()) } else { Ok(()) }
+    if options.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
+        return Err(no_transactions());
+    }
+    Ok(())
 }
 
-/// Reads the batch for a partition. The bytes of a refused batch are skipped, and take no memory.
-async fn read_batch(
-    handler: &Handler,
-    frame: &mut Frame<'_>,
-    name: &str,
-    number: i32,
-    refusal: Option<&KafkaError>,
-) -> io::Result<Result<Arrived, KafkaError>> {
-    let length = frame.length("length of a batch", frame.left()).await?;
-    let admitted = async {
-        refusal.cloned().map_or(Ok(()), Err)?;
-        let target = handler.partition(Some(Action::Produce), name, number).await?;
-        let bytes = length.saturating_sub(HEADER_BYTES);
-        let max = handler.service.limits().batch_bytes_max;
-        if bytes > max {
-            return Err(ApiError::BatchTooLarge { bytes, max }.into());
-        }
-        Ok((target, reserve(&handler.service, length).await?))
-    };
-    match admitted.await {
-        Ok((target, reservation)) => {
-            let bytes = frame.bytes(length).await?;
-            reservation.iter().for_each(Reservation::arrived);
-            Ok(Ok((target, bytes, reservation)))
-        }
-        Err(refused) => frame.skip(length).await.map(|()| Err(refused)),
+/// Checks the permission and the `length` of a batch that is still unread, and waits for its memory.
+async fn admit(handler: &Handler, topic: &str, number: i32, length: usize) -> Result<Admitted, KafkaError> {
+    let target = handler.partition(Some(Action::Produce), topic, number).await?;
+
+    let bytes = length.saturating_sub(HEADER_BYTES);
+    let max = handler.service.limits().batch_bytes_max;
+    if bytes > max {
+        return Err(ApiError::BatchTooLarge { bytes, max }.into());
     }
+
+    let reservation = reserve(&handler.service, length).await?;
+    Ok(Admitted { partition: target.partition, reservation })
 }
 
 async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> Result<Batch, KafkaError> {
     let service = &handler.service;
-    let valid = service.examine(Batch::parse(bytes)?, ValidBatch::new::<KafkaError>).await;
-    let valid = valid.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
+    let batch = Batch::parse(bytes)?;
+    let examined = service.examine(batch, ValidBatch::new::<KafkaError>).await;
+    let valid = examined.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
 
+    // The topic's limits may have just been raised, so the leader confirms them before a refusal.
     if valid.check_for(Some(partition), service.limits()).is_err() {
         handler.confirm().await?;
         valid.check_for(Some(partition), service.limits())?;
@@ -236,43 +306,44 @@ async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> 
     Ok(valid.batch)
 }
 
-/// Waits for a batch of `count` records and `bytes` bytes.
-async fn outcome(
+async fn wait_for_commit(
     service: Service,
-    name: String,
-    target: Target,
-    pending: Pending,
-    count: u32,
-    bytes: u64,
+    topic: String,
+    partition: Partition,
+    write: ProposedWrite,
+    record_count: u32,
 ) -> Result<ProducedPartition, KafkaError> {
-    let produced = pending.outcome().await.map_err(|error| failure(service.produce_error(error, &name), count))?;
-    let offset = service.appended(produced, &target, bytes).offset;
+    let outcome = write.outcome(&service, &topic).await;
+    let produced = outcome.map_err(|error| write_error(error, record_count))?;
+
     let mut log_append_time_ms = -1;
     // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
-    if target.partition.shows_append_time()
-        && !produced.repeated
-        && let Ok([stored]) = Box::pin(target.partition.read(offset, 1, 1)).await.as_deref()
-    {
-        log_append_time_ms = stored.append_time_ms.cast_signed();
+    if partition.shows_append_time() && !produced.repeated {
+        let read_back = Box::pin(partition.read(produced.first_offset, 1, 1)).await;
+        if let Ok([stored]) = read_back.as_deref() {
+            log_append_time_ms = stored.append_time_ms.cast_signed();
+        }
     }
-    let log_start_offset = target.partition.range().0.cast_signed();
+
+    let (log_start_offset, _) = partition.range();
     Ok(ProducedPartition {
-        base_offset: offset.cast_signed(),
+        base_offset: produced.first_offset.cast_signed(),
         log_append_time_ms,
-        log_start_offset,
+        log_start_offset: log_start_offset.cast_signed(),
         ..Default::default()
     })
 }
 
-/// Clients take DUPLICATE_SEQUENCE_NUMBER for a success, so the log must have all `count` records of the batch.
-fn failure(cause: ApiError, count: u32) -> KafkaError {
-    let at = |sequence| ProducerSequence { sequence: sequence as u32, ..ProducerSequence::default() };
-    match cause {
-        ApiError::SequenceTooOld { sequence, expected } if at(sequence).records_until(expected as u32) >= count => {
-            KafkaError { code: ErrorCode::DUPLICATE_SEQUENCE_NUMBER, cause }
+/// Clients treat DUPLICATE_SEQUENCE_NUMBER as a success, so they get it only if the log has all records of the batch.
+fn write_error(cause: ApiError, record_count: u32) -> KafkaError {
+    if let ApiError::SequenceTooOld { sequence, expected } = cause {
+        let batch_start = ProducerSequence { sequence: sequence as u32, ..ProducerSequence::default() };
+        let records_in_log = batch_start.records_until(expected as u32);
+        if records_in_log >= record_count {
+            return KafkaError { code: ErrorCode::DUPLICATE_SEQUENCE_NUMBER, cause };
         }
-        _ => cause.into(),
     }
+    cause.into()
 }
 
 /// With any other code, librdkafka tries until its timeout.

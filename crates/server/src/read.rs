@@ -1,0 +1,170 @@
+//! The read path of all protocols. Every batch that a client gets comes from [`Reader::batches`].
+//!
+//! The protocols choose the limits of a read and encode its result: `consume.rs` and `consume_stream.rs` for gRPC and
+//! HTTP, `kafka/fetch.rs` and `kafka/offsets.rs` for Kafka.
+
+use crate::open::Target;
+use crate::service::Service;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use seedlog_api::ApiError;
+use seedlog_auth::Action;
+use seedlog_log::{StoredBatch, TopicId};
+use seedlog_raft::{Partition, ReadError};
+use seedlog_runtime::memory::Charge;
+use seedlog_runtime::{buggify, select};
+use std::future::pending;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Reads one partition for one caller.
+#[derive(Clone)]
+pub(crate) struct Reader {
+    /// Shared, because one Kafka request can have thousands of readers.
+    pub service: Arc<Service>,
+    /// The name in the request.
+    pub topic: String,
+    pub topic_id: TopicId,
+    pub partition: Partition,
+    /// The number of the partition in its topic.
+    pub number: u32,
+}
+
+/// The size of one read. A read returns whole batches, and at least one, so it can exceed both limits.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadLimits {
+    pub records_max: usize,
+    pub bytes_max: usize,
+}
+
+impl ReadLimits {
+    /// A response may always have fewer records than its client allows.
+    pub fn for_response(records_max: usize, bytes_max: usize) -> ReadLimits {
+        let records_max = if buggify!("few_records") { 1 } else { records_max };
+        ReadLimits { records_max, bytes_max }
+    }
+}
+
+impl Reader {
+    pub fn new(service: Arc<Service>, topic: &str, target: Target) -> Reader {
+        let Target { partition, topic_id, number } = target;
+        Reader { service, topic: topic.to_owned(), topic_id, partition, number }
+    }
+
+    /// Checks the caller's permission, reads the batches from the offset `from` on, and adds their memory to `charge`.
+    /// `memory_of` says how much memory the protocol needs for a batch of a given length.
+    ///
+    /// # Errors
+    /// [`ApiError::OffsetOutOfRange`] if the record is trimmed, or if the leader confirms that it does not exist yet.
+    pub async fn batches(
+        &self,
+        from: u64,
+        limits: ReadLimits,
+        charge: &mut Charge,
+        memory_of: impl Fn(usize) -> usize,
+    ) -> Result<Vec<StoredBatch>, ApiError> {
+        self.check_permission()?;
+
+        let read = self.partition.read(from, limits.records_max, limits.bytes_max).await;
+        let batches = read.map_err(|error| self.api_error(error))?;
+
+        // No await may come between the read and its charge, because other reads would continue meanwhile.
+        let memory: usize = batches.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum();
+        charge.set(charge.bytes() + memory);
+        Ok(batches)
+    }
+
+    /// The access control list may have changed since the partition was opened.
+    fn check_permission(&self) -> Result<(), ApiError> {
+        self.service.open(Action::Consume, &self.topic)?;
+        Ok(())
+    }
+
+    /// The offsets that this node has applied.
+    ///
+    /// # Errors
+    /// If the topic was deleted.
+    pub fn offsets(&self) -> Result<Range<u64>, ApiError> {
+        let (first, end) = self.partition.local_range().map_err(|error| self.api_error(error))?;
+        Ok(first..end)
+    }
+
+    /// The first offset on this node. 0 if the topic was deleted, which the next read reports.
+    pub fn first(&self) -> u64 {
+        let (first, _) = self.partition.range();
+        first
+    }
+
+    /// The offset after the last record that this node has applied. 0 if the topic was deleted.
+    pub fn end(&self) -> u64 {
+        let (_, end) = self.partition.range();
+        end
+    }
+
+    /// The end after all writes that were acknowledged before this call. Asks the leader.
+    pub async fn confirmed_end(&self) -> Result<u64, ApiError> {
+        let (_, end) = self.partition.confirmed_range().await.map_err(|error| self.api_error(error))?;
+        Ok(end)
+    }
+
+    /// The offsets of all records that were appended at or after `time_ms`. Asks the leader.
+    pub async fn offsets_since(&self, time_ms: u64) -> Result<Range<u64>, ApiError> {
+        self.check_permission()?;
+        self.partition.offsets_since(time_ms).await.map_err(|error| self.api_error(error))
+    }
+
+    /// Waits until this node has applied the record at `offset`, or the topic is deleted. Does not ask the leader.
+    ///
+    /// # Errors
+    /// As [`while_serving`].
+    pub async fn wait(&self, offset: u64) -> Result<(), ApiError> {
+        while_serving(&self.service, self.partition.wait_for(offset)).await
+    }
+
+    /// As [`Reader::wait`], until any of the readers has the record at its offset.
+    pub async fn wait_for_any(service: &Service, positions: Vec<(&Reader, u64)>) -> Result<(), ApiError> {
+        let mut waits = FuturesUnordered::new();
+        for (reader, offset) in positions {
+            waits.push(reader.partition.wait_for(offset));
+        }
+        if waits.is_empty() {
+            return while_serving(service, pending()).await;
+        }
+
+        while_serving(service, waits.next()).await?;
+        // Once Raft has stopped, each wait returns immediately.
+        if service.monitor().stop_reason().is_some() {
+            return Err(ApiError::ShuttingDown);
+        }
+        Ok(())
+    }
+
+    /// Waits for the first record from `end` on that is appended at or after `time_ms`, and returns its offset. If a
+    /// trim may have deleted this record, the offset is a trimmed one, so that the read fails and skips nothing.
+    pub async fn wait_for_time(&self, end: u64, time_ms: u64) -> Result<u64, ApiError> {
+        let first_unseen = while_serving(&self.service, self.partition.wait_for_time(end, time_ms)).await?;
+        let found = select! {
+            () = self.service.stopping().wait() => return Err(ApiError::ShuttingDown),
+            offsets = self.offsets_since(time_ms) => offsets?.start,
+        };
+
+        let may_be_trimmed = found <= self.first();
+        Ok(if may_be_trimmed { found.min(first_unseen) } else { found })
+    }
+
+    pub fn api_error(&self, error: ReadError) -> ApiError {
+        self.service.read_error(error, &self.topic)
+    }
+}
+
+/// Waits for `event` as long as new records can reach this node.
+///
+/// # Errors
+/// If the node shuts down or goes out of service. The client then asks another node.
+pub(crate) async fn while_serving<T>(service: &Service, event: impl Future<Output = T>) -> Result<T, ApiError> {
+    select! {
+        () = service.stopping().wait() => Err(ApiError::ShuttingDown),
+        output = event => Ok(output),
+        why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
+    }
+}
