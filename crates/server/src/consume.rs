@@ -151,7 +151,7 @@ impl Reader {
             let decoder = self.service.decoder();
             let decoded = decoder.records(self.partition.id(), &batches, limits.records_max, limits.bytes_max);
             let undecodable =
-                |bad| ApiError::Internal { what: format!("a batch from offset {from} on is invalid: {bad}") };
+                |bad| ApiError::Internal { what: format!("a batch at or after offset {from} is invalid: {bad}") };
             (response.records, bytes) = decoded.map_err(undecodable)?;
             next = from + response.records.len() as u64;
         }

@@ -20,7 +20,7 @@ impl Service {
     pub fn set_log_levels(&self, request: SetLogLevelsRequest) -> Result<SetLogLevelsResponse, ApiError> {
         self.open_cluster()?;
         let Some(program) = self.program() else {
-            return Err(ApiError::Malformed { what: "this program does not control its log".to_owned() });
+            return Err(ApiError::Malformed { what: "this program does not support changing log levels".to_owned() });
         };
         let filter = program.set_log_levels(&request.levels).map_err(|what| ApiError::Malformed { what })?;
         Ok(SetLogLevelsResponse { filter })
@@ -43,7 +43,7 @@ impl Service {
             let found = clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings())).await;
             response.findings.extend(found.unwrap_or_else(|_| {
                 let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
-                vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk, and what the kernel logs about it")]
+                vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk and the kernel log")]
             }));
             response.settings = program.settings();
             if request.with_details {

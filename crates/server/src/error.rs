@@ -76,12 +76,12 @@ fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> boo
         }
         ChangeError::Refused { reason } => ApiError::ChangeRefused { what: reason },
         ChangeError::Unknown { reason } => {
-            tracing::warn!(reason, "the outcome of a change of the membership is unknown");
+            tracing::warn!(reason, "the outcome of a membership change is unknown");
             ApiError::OutcomeUnknown
         }
         // The change may have been proposed before the node stopped.
         ChangeError::Stopped(reason) => {
-            tracing::warn!(%reason, "the node stopped during a change of the membership");
+            tracing::warn!(%reason, "the node stopped during a membership change");
             ApiError::OutcomeUnknown
         }
     }
@@ -99,7 +99,7 @@ fn produce(error: ProduceError, topic: &str) -> ApiError {
         ProduceError::NotLeader { .. } => ApiError::NoLeader,
         ProduceError::Busy { reason } => ApiError::NotReady { what: reason },
         ProduceError::Unknown { reason } => {
-            tracing::warn!(reason, "the outcome of a produce is unknown");
+            tracing::warn!(reason, "the outcome of a write is unknown");
             ApiError::OutcomeUnknown
         }
         ProduceError::Stopped(reason) => stopped(reason),
@@ -144,7 +144,7 @@ fn read(error: ReadError, topic: &str) -> ApiError {
         ReadError::Deleted => ApiError::TopicDeleted { name: topic.to_owned() },
         ReadError::NotLeader { .. } => ApiError::NoLeader,
         ReadError::NoQuorum { reason } => {
-            tracing::debug!(reason, "a read got no answer from a majority");
+            tracing::debug!(reason, "a read got no response from a majority");
             ApiError::NoLeader
         }
         ReadError::Stopped(reason) => stopped(reason),

@@ -17,15 +17,15 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     let latency @ SyncLatency { heartbeat, sync } = node.sync_latency();
     if let (Some(least), Some(sync)) = (latency.heartbeat_least(), sync) {
         let what = format!(
-            "a sync of the disk takes {sync:?}, which is too long for a heartbeat of {heartbeat:?}: \
-             the nodes may elect a new leader without need"
+            "a disk sync takes {sync:?}, which is too long for a heartbeat of {heartbeat:?}: \
+             this can cause unnecessary leader elections"
         );
         let advice = format!("set heartbeat-ms to at least {} on every node, or use a faster disk", least.as_millis());
         add(node.status().members.len() > 1, "SLOW_DISK", Certainty::Likely, what, &advice);
     }
 
     let damaged = "a segment of the log is damaged, and no peer has sent its entries yet";
-    let advice = "check that the other nodes run; `seedlog node scrub` names the damage";
+    let advice = "check that the other nodes are running; `seedlog node scrub` names the damage";
     add(node.damaged_since().is_some(), "DAMAGED", Certainty::Certain, damaged.to_owned(), advice);
 
     let abandoned = node.live_repairs().abandoned;
@@ -77,12 +77,14 @@ fn unready(why: &Unready) -> Finding {
         ),
         Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
         Unready::DiskStalled { .. } | Unready::DiskUnreadable => {
-            (Certainty::Certain, "check the disk, and what the kernel logs about it")
+            (Certainty::Certain, "check the disk and the kernel log")
         }
-        Unready::NotVotingYet => (Certainty::Possible, "if this lasts, check the node's lag and its gossip port"),
-        Unready::AwaitingFounders { .. } => (Certainty::Possible, "if this lasts, check that these nodes are running"),
+        Unready::NotVotingYet => (Certainty::Possible, "if this persists, check the node's lag and its gossip port"),
+        Unready::AwaitingFounders { .. } => {
+            (Certainty::Possible, "if this persists, check that these nodes are running")
+        }
         Unready::NoLeader | Unready::CatchingUp => {
-            (Certainty::Possible, "an election or a start takes some seconds: look again after a minute")
+            (Certainty::Possible, "an election or a startup takes a few seconds: check again in a minute")
         }
     };
     finding("NOT_READY", certainty, format!("the node is not ready: {why}"), advice)

@@ -69,7 +69,7 @@ fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> 
     if service == seedlog_raft::PEER_SERVICE {
         let Some(acl) = acl else { return Ok(Rank::Node) };
         let node = caller.identity.as_ref().filter(|identity| identity.is_node);
-        let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not that of a node"))?;
+        let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not a node certificate"))?;
         let allowed = acl.check(&Identity::new(&node.subject), &[Action::Peer], CLUSTER, shown(caller.address));
         return allowed.map(|()| Rank::Node).map_err(|refused| Status::permission_denied(refused.to_string()));
     }

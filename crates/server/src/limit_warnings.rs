@@ -78,7 +78,7 @@ impl NearLimit {
 
         let other_way = match limit {
             Limit::Topics | Limit::Partitions => "delete unused topics",
-            Limit::ProducerBytes => "let applications keep and share their producers",
+            Limit::ProducerBytes => "make applications reuse their producers",
             Limit::Groups | Limit::GroupBytes => {
                 "remove unused groups with `seedlog group delete` or `group-retention`"
             }

@@ -45,7 +45,7 @@ impl MemberCalls {
         let mut all = self.0.lock().expect("no holder panics");
         let calls = all.entry(member.clone()).or_default();
         if *calls == CALLS_MAX {
-            let what = format!("the member already waits for {CALLS_MAX} joins or syncs, which is the limit");
+            let what = format!("the member already has {CALLS_MAX} pending joins or syncs, which is the limit");
             return Err(ApiError::NotReady { what });
         }
         *calls += 1;

@@ -225,7 +225,7 @@ mod tests {
             |bytes| Record { headers: vec![Header { name: "n".repeat(bytes), ..Header::default() }], ..record(0) };
         assert!(accept(one(named(1 << 20)), &limits).is_ok());
         let refused = accept(one(named((1 << 20) + 1)), &limits).unwrap_err().to_string();
-        assert_eq!(refused, "the names of the headers of record 0 have 1048577 bytes, the limit is 1048576");
+        assert_eq!(refused, "the header names of record 0 have 1048577 bytes, the limit is 1048576");
     }
 
     #[tokio::test]

@@ -148,7 +148,7 @@ impl RecordSize {
             return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
         }
         if name_bytes > HEADER_NAMES_BYTES_MAX {
-            let found = format!("the names of the headers of record {index} have {name_bytes} bytes");
+            let found = format!("the header names of record {index} have {name_bytes} bytes");
             return Err(malformed(format!("{found}, the limit is {HEADER_NAMES_BYTES_MAX}")));
         }
         Ok(RecordSize { bytes, headers: headers + usize::from(has_field) })

@@ -53,7 +53,7 @@ async fn alter_one(
     validate_only: bool,
 ) -> Result<(), KafkaError> {
     if resource.kind != Resource::TOPIC || resource.name.is_empty() {
-        let what = "only the settings of a named topic can change: a node has its settings from its flags";
+        let what = "only the settings of a named topic can be altered: broker settings come from flags";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }
     topics::set(handler, &resource.name, validate_only, |_| topic_change(handler, base.clone(), configs)).await

@@ -66,7 +66,7 @@ async fn configs(handler: &Handler, resource: &Resource) -> Result<Vec<Described
             }
         }
         other => {
-            let what = format!("the type of the resource is {other}, expected 2 (topic) or 4 (broker)");
+            let what = format!("the resource type is {other}, expected 2 (topic) or 4 (broker)");
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what))
         }
     }

@@ -90,7 +90,7 @@ pub async fn fetch(
     interruption: impl Future<Output = ()>,
 ) -> FetchResponse {
     if request.session_epoch > 0 {
-        let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog has no fetch sessions");
+        let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog does not support fetch sessions");
         return FetchResponse { error: handler.code(error), ..FetchResponse::default() };
     }
 

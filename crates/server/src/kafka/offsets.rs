@@ -65,7 +65,7 @@ async fn find(handler: &Handler, name: &str, query: &OffsetQuery) -> Result<List
             found => Ok(found.unwrap_or_default()),
         },
         other => {
-            let what = format!("version {} of ListOffsets does not have the timestamp {other}", handler.version);
+            let what = format!("ListOffsets version {} does not support the timestamp {other}", handler.version);
             Err(KafkaError::new(ErrorCode::UNSUPPORTED_VERSION, what))
         }
     }

@@ -194,7 +194,7 @@ impl Writes {
         let is_client_gone = responses.drained().await.is_err();
         if is_client_gone || self.has_failed.load(Relaxed) {
             self.closing.set();
-            return Err(ApiError::NotReady { what: "an earlier batch of this connection has failed".into() });
+            return Err(ApiError::NotReady { what: "an earlier batch on this connection failed".into() });
         }
         Ok(())
     }
@@ -256,7 +256,9 @@ impl Part {
                 && current.epoch == sent.epoch
                 && u64::from(current.sequence) != expected
             {
-                return Err(ApiError::NotReady { what: "the batch has overtaken an earlier one".into() }.into());
+                return Err(
+                    ApiError::NotReady { what: "the batch reached the leader before an earlier one".into() }.into()
+                );
             }
         }
         outcome
@@ -265,7 +267,7 @@ impl Part {
 
 fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaError> {
     if version < BATCHES_FROM_VERSION {
-        let what = format!("the version of Produce is {version}, expected at least {BATCHES_FROM_VERSION}");
+        let what = format!("the Produce version is {version}, expected at least {BATCHES_FROM_VERSION}");
         return Err(KafkaError::new(ErrorCode::UNSUPPORTED_VERSION, what));
     }
     if !(-1..=1).contains(&options.acks) {

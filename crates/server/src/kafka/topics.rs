@@ -70,7 +70,7 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
             let Identified { name, id } = identify(handler, asked.id).await?;
             (name.to_string(), Some(id))
         }
-        _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "give either the name of a topic or its id")),
+        _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "specify either a topic name or a topic id")),
     };
 
     let opened = handler.open(Some(Action::Admin), &name).await?;
