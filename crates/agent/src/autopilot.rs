@@ -195,7 +195,7 @@ async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool
             tracing::info!("changed the membership: {change}");
         }
         // An operator's change is in progress, and `status` may show it half done.
-        Err(ChangeError::InProgress) => tracing::debug!(%change, "another change of the membership is under way"),
+        Err(ChangeError::InProgress) => tracing::debug!(%change, "another membership change is in progress"),
         // For example, this node no longer leads. The next decision tries again.
         Err(ref error) => {
             let message = format!("could not {change}: {error}");

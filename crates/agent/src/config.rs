@@ -153,14 +153,16 @@ pub enum BadConfig {
     #[error(transparent)]
     Limit(#[from] BadLimit),
     #[error(
-        "reserve_bytes is {given}, it must be at least {}: unanswered produces ({in_flight}) \
+        "reserve_bytes is {given}, it must be at least {}: in-flight produce requests ({in_flight}) \
          and a new segment's index ({index}) and pre-written space ({prewritten})",
         in_flight + index + prewritten
     )]
     Reserve { given: u64, in_flight: u64, index: u64, prewritten: u64 },
-    #[error("bootstrap and bootstrap_expect are both set, so each node would begin its own cluster: remove bootstrap")]
+    #[error(
+        "bootstrap and bootstrap_expect are both set, so each node would bootstrap its own cluster: remove bootstrap"
+    )]
     BothBootstraps,
-    #[error("bootstrap_expect is {given:?}, it must have each name once")]
+    #[error("bootstrap_expect is {given:?}, it must not contain duplicate names")]
     Expect { given: Vec<String> },
     #[error(
         "bootstrap_expect is {given:?}, without this node's name, {name:?}: set start_join_addrs, so that the node can \
@@ -173,9 +175,9 @@ pub enum BadConfig {
     )]
     NoClientAddr { name: String },
     #[error(
-        "bootstrap is set without start_join_addrs, and other nodes can reach this node at {at}: if the disk of a node \
-         of a cluster were lost, this command would begin a second cluster. Use bootstrap_expect with the names of all \
-         nodes that begin the cluster, such as {name:?}"
+        "bootstrap is set without start_join_addrs, and other nodes can reach this node at {at}: if a cluster member \
+         lost its disk, this command would bootstrap a second cluster. Use bootstrap_expect with the names of all \
+         nodes that form the cluster, such as {name:?}"
     )]
     BeginsAlone { at: SocketAddr, name: String },
     #[error("bind_addr is {given}, which means all addresses: set advertise_host to the one that other nodes must use")]
@@ -345,7 +347,7 @@ mod tests {
             ),
             (
                 Config { reserve_bytes: 1 << 20, ..config() },
-                "reserve_bytes is 1048576, it must be at least 34865152: unanswered produces (33554432)",
+                "reserve_bytes is 1048576, it must be at least 34865152: in-flight produce requests (33554432)",
             ),
             (
                 Config { heartbeat: Duration::from_millis(1), ..config() },

@@ -13,12 +13,12 @@ pub enum StartError {
     Config(#[from] BadConfig),
     #[error("data directory: {0}")]
     DataDir(#[from] seedlog_log::OpenError),
-    #[error("{dir} is a backup and no data directory: `seedlog backup restore {dir} DIR` makes one from it")]
+    #[error("{dir} is a backup, not a data directory: `seedlog backup restore {dir} DIR` creates one from it")]
     Backup { dir: PathBuf },
     #[error("cannot listen on {addr} for {what}: {error}{}", hint(error))]
     Listen { what: &'static str, addr: SocketAddr, error: io::Error },
     #[error(
-        "{} holds no log, and there is no cluster to join: to begin a new log there, start with --bootstrap, or \
+        "{} holds no log, and there is no cluster to join: to bootstrap a new cluster, start with --bootstrap, or \
          beyond loopback with --bootstrap-expect and the names of its nodes; to join a cluster, name some of its nodes \
          with --start-join-addrs",
         data_dir.display()
@@ -26,13 +26,13 @@ pub enum StartError {
     NothingToJoin { data_dir: PathBuf },
     #[error(
         "another process, whose gossip address is {gossip_addr}, uses a copy of this data directory: the cluster takes \
-         both for one node, and could lose records. Keep the directory that is in use for longer, and delete the other \
-         one; a node with an empty directory joins as a new node"
+         both for one node, and could lose records. Keep the directory that has been in use longer, and delete the \
+         other one; a node with an empty directory joins as a new node"
     )]
     Copied { gossip_addr: SocketAddr },
     #[error(
         "the running node at {gossip_addr} has the name {name:?}, too: give this node its own name with --node-name \
-         (the default is the name of the machine). To replace that node, stop it first"
+         (the default is the host name). To replace that node, stop it first"
     )]
     NameTaken { name: String, gossip_addr: SocketAddr },
     #[error(transparent)]
@@ -51,7 +51,7 @@ fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => "; choose another port, or stop the program that uses this port",
         io::ErrorKind::AddrNotAvailable => "; this machine does not have this address: choose one that it has",
-        io::ErrorKind::PermissionDenied => "; ports below 1024 need a privilege",
+        io::ErrorKind::PermissionDenied => "; ports below 1024 require privileges",
         _ => "",
     }
 }

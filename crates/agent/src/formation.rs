@@ -36,7 +36,7 @@ pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
         return Formation::Wait(format!("exactly one cluster, but found several: {}", named.join(", ")));
     }
     if let Some(other) = namesakes(seen).next() {
-        return Formation::Wait(format!("the end of the node at {}, which has the same name", other.gossip_addr));
+        return Formation::Wait(format!("the shutdown of the node at {}, which has the same name", other.gossip_addr));
     }
     if let Some(cluster_id) = clusters.first() {
         return Formation::Join(*cluster_id);
@@ -57,7 +57,7 @@ pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
         if *first == config.node_name {
             return begin(config, seen, now);
         }
-        return Formation::Wait(format!("{first} to begin the cluster"));
+        return Formation::Wait(format!("{first} to bootstrap the cluster"));
     }
     Formation::Wait("a node of a cluster".into())
 }
@@ -67,20 +67,20 @@ fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
     let has_responded = |address: &str| seen.join.get(address).is_some_and(|contact| contact.answered());
     let silent: Vec<&str> = config.join.iter().map(String::as_str).filter(|address| !has_responded(address)).collect();
     if !silent.is_empty() {
-        return Formation::Wait(format!("an answer from {}, which may belong to a cluster", silent.join(", ")));
+        return Formation::Wait(format!("a response from {}, which may belong to a cluster", silent.join(", ")));
     }
 
     // A response has only the id of the node. Gossip must still report whether that node belongs to a cluster.
     let contacts = config.join.iter().filter_map(|address| seen.join.get(address));
     let mut node_ids = contacts.flat_map(|contact| contact.found.values().flatten());
     if node_ids.any(|id| *id != seen.me.node_id && seen.get(*id).is_none()) {
-        return Formation::Wait("gossip about the nodes that answered".into());
+        return Formation::Wait("gossip about the nodes that responded".into());
     }
 
     // Neither node can win by a rule, because the other one may have decided before it heard from this one.
     if let Some(other) = seen.others.values().find(|known| known.is_alive() && known.member.founder) {
         return Formation::Wait(format!(
-            "{} to begin the cluster, because its settings say so, too; if it also waits, start only one node with \
+            "{} to bootstrap the cluster, because it is also configured to; if it also waits, start only one node with \
              --bootstrap, or all with the same --bootstrap-expect",
             other.member.name
         ));
@@ -112,10 +112,10 @@ fn describe_contact(seen: &Members, address: &str) -> String {
 
 fn describe(seen: &Members, found: Option<u64>) -> String {
     match found {
-        None => "no answer".to_owned(),
+        None => "no response".to_owned(),
         Some(node_id) if node_id == seen.me.node_id => "this node itself".to_owned(),
         Some(node_id) => match seen.get(node_id) {
-            None => "answered, and not identified yet".to_owned(),
+            None => "responded, not identified yet".to_owned(),
             Some(known) if !known.is_alive() => format!("{}, no longer alive", known.member.name),
             Some(known) if known.member.cluster_id == 0 => format!("{}, in no cluster", known.member.name),
             Some(known) => format!("{}, in cluster {:032x}", known.member.name, known.member.cluster_id),
@@ -210,7 +210,7 @@ mod tests {
         config.join.push("me:8401".into());
         members.join.insert("me:8401".into(), Contact { found, error: None });
         let wanted = "; asked node-2:8401 (node-2, in no cluster), node-4:8401 (node-4, in cluster \
-                      00000000000000000000000000000007), node-3:8401 (no answer), nowhere:8401 (cannot resolve: \
+                      00000000000000000000000000000007), node-3:8401 (no response), nowhere:8401 (cannot resolve: \
                       unknown name), late:8401 (not asked yet), me:8401 (this node itself)";
         assert_eq!(asked(&config, &members), wanted);
         config.join.clear();
@@ -224,7 +224,7 @@ mod tests {
             config.bootstrap = bootstrap;
             config.bootstrap_expect = expect;
             members.others.get_mut(&2).unwrap().member.founder = true;
-            assert!(waits(&config, &members, "node-2 to begin the cluster, because its settings say so, too"));
+            assert!(waits(&config, &members, "node-2 to bootstrap the cluster, because it is also configured to"));
             members.others.get_mut(&2).unwrap().member.cluster_id = 7;
             assert_eq!(decide(&config, &members, members.started), Formation::Join(7));
         }
@@ -247,9 +247,9 @@ mod tests {
         config.node_name = "node-4".into();
         assert!(waits(&config, &members, "node-1 to form"), "a node that is not in the list begins none");
         let (_, members) = seen(&[(1, 0), (2, 0)], &[]);
-        assert!(waits(&config, &members, "node-1 to begin the cluster"));
+        assert!(waits(&config, &members, "node-1 to bootstrap the cluster"));
         config.bootstrap_expect = names(&["node-2", "node-1"]);
-        assert!(waits(&config, &members, "node-2 to begin the cluster"));
+        assert!(waits(&config, &members, "node-2 to bootstrap the cluster"));
         // The cluster has grown by node 3, and node 1 lost its disk.
         let (mut config, members) = seen(&[], &[3]);
         config.bootstrap_expect = names(&["node-1"]);

@@ -32,7 +32,7 @@ pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<wat
             file.note_rejection(keys.as_ref().err());
             match keys {
                 Ok(keys) => {
-                    tracing::info!("gossip uses the changed keys");
+                    tracing::info!("reloaded the gossip keys");
                     sender.send(keys);
                 }
                 Err(error) => tracing::error!(%error, "the new gossip keys are not used; the old ones stay in use"),

@@ -64,7 +64,7 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
             }
         }
         // Harmless: after the next start, the node asks to join although it is a member.
-        Err(error) => tracing::warn!(%error, "cannot store that this node is a member"),
+        Err(error) => tracing::warn!(%error, "cannot record this node's membership in the data directory"),
     }
 }
 

@@ -40,7 +40,7 @@ impl Reports {
             let who = shown(status, leader);
             let term = status.term;
             let who = if leader == status.node_id { "this node" } else { &who };
-            tracing::info!("{who} leads, in term {term}");
+            tracing::info!("{who} is the leader in term {term}");
         }
     }
 
@@ -55,7 +55,7 @@ impl Reports {
             }
             let is_silent = silent.contains(node_id);
             if !is_silent && member.is_logged && is_leader {
-                tracing::info!("{} answers calls again", shown(status, *node_id));
+                tracing::info!("{} is responding to RPCs again", shown(status, *node_id));
             }
             is_silent
         });
@@ -65,7 +65,7 @@ impl Reports {
             if !member.is_logged && now - member.since >= SILENT {
                 member.is_logged = true;
                 tracing::warn!(
-                    "{} answers gossip, but no calls: can this node reach its gRPC port?",
+                    "{} responds to gossip, but not to RPCs: can this node reach its gRPC port?",
                     shown(status, node_id)
                 );
             }

@@ -212,7 +212,7 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
             Formation::Join(id) => return Ok(ChosenCluster { id, exists: true }),
             Formation::Wait(what) => {
                 if what != logged {
-                    tracing::info!("this node belongs to no cluster yet; it waits for {what}");
+                    tracing::info!("this node belongs to no cluster yet; waiting for {what}");
                 }
                 let asked = formation::asked(config, &members);
                 endpoints.set_starting_reason(format!("it belongs to no cluster and waits for {what}{asked}"));

@@ -41,7 +41,7 @@ errors! {
     /// The topic that the caller used before is gone. Another topic may have its name.
     #[error("the topic {name:?} was deleted")]
     TopicDeleted { name: String } = "TOPIC_DELETED", NotFound, 404;
-    #[error("the topic {name:?} exists already")]
+    #[error("the topic {name:?} already exists")]
     TopicExists { name: String } = "TOPIC_EXISTS", AlreadyExists, 409;
     #[error("the topic {name:?} has no partition {partition}: its last partition is {}", partitions.saturating_sub(1))]
     UnknownPartition { name: String, partition: u32, partitions: u32 } = "UNKNOWN_PARTITION", NotFound, 404;
@@ -57,10 +57,10 @@ errors! {
     #[error("there is no group {name:?}")]
     UnknownGroup { name: String } = "UNKNOWN_GROUP", NotFound, 404;
     /// The group has members, or would exceed a limit. `what` names the value and the limit.
-    #[error("the group {name:?} refuses this: {what}")]
+    #[error("the group {name:?} refused the request: {what}")]
     GroupRefused { name: String, what: String } = "GROUP_REFUSED", FailedPrecondition, 412;
     /// The group has continued without the member that sent the commit.
-    #[error("the group {name:?} refuses the commit: {what}")]
+    #[error("the group {name:?} refused the commit: {what}")]
     StaleMember { name: String, what: String } = "STALE_MEMBER", Aborted, 409;
     #[error("expected offset {expected}, the next offset is {next}")]
     ExpectedOffset { expected: u64, next: u64 } = "EXPECTED_OFFSET", Aborted, 409;
@@ -87,10 +87,12 @@ errors! {
     NotReady { what: String } = "NOT_READY", Unavailable, 503;
     /// The call names a different cluster than the node's. Offsets and producers of one cluster mean nothing in another
     /// one, even if that one was restored from a backup. Nothing was read or written.
-    #[error("another cluster answers: this node belongs to {cluster}, and the expected cluster is {expected_cluster}")]
+    #[error(
+        "connected to another cluster: this node belongs to {cluster}, and the expected cluster is {expected_cluster}"
+    )]
     OtherCluster { expected_cluster: String, cluster: String } = "OTHER_CLUSTER", FailedPrecondition, 412;
     /// The node is still starting. Nothing was written.
-    #[error("this node does not serve yet: {what}")]
+    #[error("this node is still starting: {what}")]
     Starting { what: String } = "STARTING", Unavailable, 503;
     /// The requested records are damaged on this node, which is repairing them. Other nodes have them.
     #[error("this node is repairing its log; try another one: {what}")]
@@ -119,14 +121,14 @@ errors! {
     NotAVoter { id: String } = "NOT_A_VOTER", FailedPrecondition, 412;
     #[error("node {id} is the only voter; add another voter first")]
     LastVoter { id: String } = "LAST_VOTER", FailedPrecondition, 412;
-    #[error("another change of the membership is under way; try again later")]
+    #[error("another membership change is in progress; try again later")]
     ChangeInProgress = "CHANGE_IN_PROGRESS", FailedPrecondition, 412;
     /// `what` is the leader's reason. The voters have not changed. After a refused replacement, the new node may be a
     /// learner.
-    #[error("the change of the membership was refused: {what}")]
+    #[error("the membership change was refused: {what}")]
     ChangeRefused { what: String } = "CHANGE_REFUSED", FailedPrecondition, 412;
     /// The call needs a client certificate. The HTTP status 401 would ask for a password.
-    #[error("the call needs TLS and a certificate that the CA of the clients has signed")]
+    #[error("the call needs TLS and a certificate signed by the client CA")]
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, 403;
     /// `what` names the caller and the action.
     #[error("{what}")]

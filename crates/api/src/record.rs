@@ -18,7 +18,7 @@ pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Bat
     let mut builder = Builder::with_capacity(records.iter().map(|record| 16 + record_bytes(record)).sum());
     for (index, record) in records.iter().enumerate() {
         if record.tombstone && !record.value.is_empty() {
-            return Err(ApiError::Malformed { what: format!("record {index} is a tombstone, and has a value") });
+            return Err(ApiError::Malformed { what: format!("record {index} is a tombstone, but has a value") });
         }
 
         let time = record.timestamp_ms.unwrap_or(now_ms as i64);

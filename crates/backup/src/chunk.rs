@@ -150,7 +150,7 @@ impl ChunkInfo {
             return Err("it does not match the checksum in its name".to_owned());
         }
 
-        let other = || "it is another kind of file".to_owned();
+        let other = || "it is not a backup chunk".to_owned();
         let body = bytes.strip_prefix(&MAGIC).ok_or_else(other)?;
         bytes.advance(bytes.len() - body.len());
         let length = bytes.try_get_u32_le().map_err(|_| other())? as usize;

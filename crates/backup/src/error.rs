@@ -8,17 +8,15 @@ pub enum Error {
     Damaged { file: String, what: String },
     #[error("{file} is missing")]
     Missing { file: String },
-    #[error("{target} is no target for a backup: {why}")]
+    #[error("{target} is not a valid backup target: {why}")]
     BadTarget { target: String, why: String },
     #[error("{target} has no backup")]
     NoBackup { target: String },
-    #[error(
-        "{target} has the chunks of a backup, and its file manifest is missing: put it back, or use another target"
-    )]
+    #[error("{target} has the chunks of a backup, but its manifest is missing: put it back, or use another target")]
     NoManifest { target: String },
     #[error("the first backup to {target} was interrupted: run `seedlog backup create` again to complete it")]
     Unfinished { target: String },
-    #[error("another backup to {target} is under way: wait for its end, then run this command again")]
+    #[error("another backup to {target} is in progress: wait for it to finish, then run this command again")]
     Busy { target: String },
     #[error(
         "{target} has the backup of cluster {found}, and the node belongs to cluster {cluster}: use another target"

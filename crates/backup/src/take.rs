@@ -161,7 +161,7 @@ impl Copy<'_> {
         let damaged = |what: &str| Error::Log { what: what.to_owned() };
         if !response.checkpoint.is_empty() {
             let piece = CheckedBytes::received(response.checkpoint, response.checkpoint_crc);
-            let piece = piece.ok_or_else(|| damaged("a checkpoint was damaged on the way"))?;
+            let piece = piece.ok_or_else(|| damaged("a checkpoint was damaged in transit"))?;
             let Some(checkpoint) = self.pieces.add(&piece).map_err(|bad| damaged(&bad.to_string()))? else {
                 return Ok(());
             };

@@ -99,7 +99,7 @@ impl Until {
             let from = shown(end.time_ms);
             let to = shown(later.before.time_ms);
             return Err(self.not_covered(format!(
-                "it lacks changes of topics or groups from between {from} and {to}; --until-offset restores the \
+                "it lacks topic or group changes from between {from} and {to}; --until-offset restores the \
                  records without them"
             )));
         }

@@ -14,27 +14,27 @@ pub enum Error {
     /// A status without details: from the connection, a proxy, or a newer node.
     #[error("{}{}", .code.description(), if .message.is_empty() { String::new() } else { format!(": {}", .message) })]
     Status { code: Code, message: String },
-    #[error("the connection broke before the answer; the node may have carried out the request")]
+    #[error("the connection was lost before the response; the node may have executed the request")]
     ConnectionBroken,
-    #[error("no answer within {after:?}")]
+    #[error("no response within {after:?}")]
     Deadline { after: Duration },
     /// The request was not sent.
     #[error("the request has {bytes} bytes, the limit is {max}")]
     RequestTooLarge { bytes: usize, max: usize },
     /// The stream ended before the response to this request.
-    #[error("the stream ended before the answer: {why}")]
+    #[error("the stream ended before the response: {why}")]
     StreamBroken { why: String },
     /// The request was not sent, because the stream had ended.
     #[error("the stream had ended before the request was sent")]
     StreamEnded,
     /// The response does not have what the request asked for.
-    #[error("the node's answer is invalid: {what}")]
+    #[error("invalid response from the node: {what}")]
     BadAnswer { what: &'static str },
     /// The request was not sent, because no node of the cluster was found in time.
-    #[error("found no node of the cluster: {why}")]
+    #[error("no cluster node is available: {why}")]
     NoServer { why: String },
     /// The last attempt wrote nothing, but an earlier attempt may have written the records.
-    #[error("the records may be in the log: several tries failed, the last one with: {last}")]
+    #[error("the records may be in the log: several attempts failed, the last one with: {last}")]
     Unsettled { last: Box<Error> },
     /// The partition has another record at the offset of a tail's or a producer's last record, or ends before it. The
     /// tail continues only after a `seek`. The producer ends.

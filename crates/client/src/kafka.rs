@@ -44,7 +44,7 @@ impl Connection {
         let offered = self.offered.iter().find(|offered| offered.key == api as i16);
         let is_offered = |version: &i16| offered.is_some_and(|offered| (offered.min..=offered.max).contains(version));
         api.versions().rfind(is_offered).ok_or_else(|| {
-            let what = format!("the node has none of the versions {:?} of {api:?}", api.versions());
+            let what = format!("the node supports none of the versions {:?} of {api:?}", api.versions());
             io::Error::new(io::ErrorKind::Unsupported, what)
         })
     }

@@ -178,9 +178,9 @@ impl ProduceResults {
         }
 
         let why = match self.early.take() {
-            Some(Ok(Some(_))) => Error::BadAnswer { what: "an answer without a request" },
+            Some(Ok(Some(_))) => Error::BadAnswer { what: "a response without a request" },
             Some(Err(status)) => Error::from(status),
-            Some(Ok(None)) | None => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
+            Some(Ok(None)) | None => Error::StreamBroken { why: "the node closed the stream".to_owned() },
         };
         self.window.close();
         self.failed = Some(Error::StreamBroken { why: why.to_string() });
@@ -199,7 +199,7 @@ impl ProduceResults {
         };
         let error = match received {
             Ok(Ok(Some(response))) => return produced(wire(response)?),
-            Ok(Ok(None)) => Error::StreamBroken { why: "the node has ended the stream".to_owned() },
+            Ok(Ok(None)) => Error::StreamBroken { why: "the node closed the stream".to_owned() },
             // The node sends the error after the responses to earlier requests, so it belongs to this request.
             Ok(Err(status)) => match Error::from(status) {
                 error @ Error::Server(_) => error,

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use tonic::Streaming;
 
 pub(crate) const UNDECODABLE: Error = Error::BadAnswer { what: "a batch that does not decode" };
-const NO_BATCH: Error = Error::BadAnswer { what: "an answer without a batch" };
+const NO_BATCH: Error = Error::BadAnswer { what: "a response without a batch" };
 
 /// The records of a partition in order, including future records.
 #[derive(Debug)]

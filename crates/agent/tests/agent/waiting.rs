@@ -79,7 +79,7 @@ async fn a_waiting_node_says_why_and_then_serves_on_the_same_port_and_connection
     let mut log = LogClient::new(channel(&at.to_string()).unwrap());
     let mut admin = AdminClient::new(channel(&at.to_string()).unwrap());
     let mut raft = RaftClient::new(channel(&at.to_string()).unwrap());
-    let wanted = format!("it belongs to no cluster and waits for a node of a cluster; asked {first_at} (no answer)");
+    let wanted = format!("it belongs to no cluster and waits for a node of a cluster; asked {first_at} (no response)");
     let told = clock::timeout(SOON, async {
         loop {
             match log.produce(one("early")).await {

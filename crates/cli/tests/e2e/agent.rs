@@ -239,7 +239,7 @@ fn beyond_loopback_it_listens_only_when_told_that_this_is_insecure() {
         stderr.contains("bootstrap is set without start-join-addrs") && stderr.contains("flag --boots"),
         "{stderr}"
     );
-    assert!(stderr.contains("would begin a second cluster. Use bootstrap-expect with"), "{stderr}");
+    assert!(stderr.contains("would bootstrap a second cluster. Use bootstrap-expect with"), "{stderr}");
     assert!(!data.exists(), "nothing was touched");
     let alone = ["--node-name", "a", "--bootstrap-expect", "a"];
     let mut node = Node::agent(&[&base[..2], &open, &alone].concat(), &[]);

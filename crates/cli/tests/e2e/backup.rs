@@ -162,7 +162,7 @@ fn damage_is_refused_and_the_error_names_the_file() {
     assert!(refused(&create).contains("chunk is missing"));
     assert!(refused(&["backup", "verify", &target]).contains("chunk is missing"));
     fs::remove_file(Path::new(&target).join("manifest")).unwrap();
-    assert!(refused(&create).contains("its file manifest is missing"));
+    assert!(refused(&create).contains("its manifest is missing"));
 }
 
 #[test]
@@ -419,7 +419,7 @@ fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
         assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 1), "{output:?}");
     }
     let stderr = text(&run(&["agent", "--data-dir", &target], b"").stderr);
-    assert!(stderr.contains("is a backup and no data directory"), "{stderr}");
+    assert!(stderr.contains("is a backup, not a data directory"), "{stderr}");
 }
 
 #[test]

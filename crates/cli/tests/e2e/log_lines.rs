@@ -34,8 +34,11 @@ fn each_change_of_a_cluster_is_one_line() {
     for name in names {
         let lines = logged(&cluster, name);
         assert!(lines.iter().all(|line| line.starts_with("INFO seedlog_")), "a healthy start: {lines:#?}");
-        let leads =
-            if name == leader { "this node leads, in term 1".to_owned() } else { shown(&leader) + " leads, in" };
+        let leads = if name == leader {
+            "this node is the leader in term 1".to_owned()
+        } else {
+            shown(&leader) + " is the leader"
+        };
         assert_eq!(count(&lines, &leads), 1, "{leads}: {lines:#?}");
     }
 
@@ -56,7 +59,7 @@ fn each_change_of_a_cluster_is_one_line() {
 
     signal("-KILL", &cluster.pid(cluster.number(&leader)));
     within(SOON, || saw(other, &format!("{} is unreachable", shown(&leader))));
-    within(SOON, || (count(&logged(&cluster, other), "leads, in term") > 1).then_some(()));
+    within(SOON, || (count(&logged(&cluster, other), "is the leader in term") > 1).then_some(()));
     let lines = logged(&cluster, other);
     assert_eq!([count(&lines, &unreachable), count(&lines, &reachable), warnings(other)], [1, 1, 2], "{lines:#?}");
 }

@@ -139,7 +139,7 @@ fn a_mistake_is_named_and_creates_no_topic() {
     user.must("topic create orders --partitions 3");
     let before = user.json("topic list")["topics"].take();
     for (line, code, wanted) in [
-        ("topic create orders", 1, "exists already"),
+        ("topic create orders", 1, "already exists"),
         ("topic create a/b", 2, "is not a valid topic name"),
         ("topic create none --partitions 0", 1, "partition"),
         ("topic create many --partitions 4294967295", 1, "10000"),

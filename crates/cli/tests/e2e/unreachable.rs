@@ -87,7 +87,7 @@ async fn a_founder_takes_no_forwarded_records_before_a_majority_of_the_founders_
     let dir = tempfile::tempdir().unwrap();
     let nodes = founders(dir.path(), 4, 2);
     let (follower, process) = &nodes[1];
-    within(SOON, || process.log.read().contains("leads, in term").then_some(()));
+    within(SOON, || process.log.read().contains("is the leader in term").then_some(()));
     within(SOON, || process.log.read().contains("serves gRPC").then_some(()));
     let refused = Client::connect(follower).unwrap().produce(vec![Record::default()]).await.unwrap_err();
     assert!(matches!(refused, Error::Server(ApiError::NoLeader | ApiError::NotReady { .. })), "{refused:?}");

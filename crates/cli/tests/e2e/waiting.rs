@@ -67,7 +67,7 @@ impl Waiting {
 async fn a_node_without_a_cluster_is_alive_and_not_ready_says_why_and_stops_when_told_to() {
     let mut node = Waiting::start();
     assert_eq!(node.get("/livez").status, 200);
-    let wanted = format!("waits for a node of a cluster; asked {} (no answer)", node.silent_addr);
+    let wanted = format!("waits for a node of a cluster; asked {} (no response)", node.silent_addr);
     let started = Instant::now();
     let ready = loop {
         let ready = node.get("/readyz");

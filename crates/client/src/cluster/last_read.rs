@@ -65,7 +65,7 @@ impl LastRead {
     async fn at(offset: u64, client: &Client) -> Result<LastRead, Error> {
         let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
         let answer = client.fetched(fetch, false).await?;
-        LastRead::in_answer(&answer, offset).ok_or(Error::BadAnswer { what: "an answer without a record" })
+        LastRead::in_answer(&answer, offset).ok_or(Error::BadAnswer { what: "a response without a record" })
     }
 
     /// Reads the record again, and returns the run id of the node. A trimmed record cannot be compared, and passes

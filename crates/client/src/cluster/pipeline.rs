@@ -219,7 +219,7 @@ impl Pipeline {
     /// # Errors
     /// If the producer must leave the stream. [`Pipeline::broken`] must follow.
     pub fn answered(&mut self, response: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
-        let request = self.in_flight.pop_front().ok_or(Error::BadAnswer { what: "an answer without a request" })?;
+        let request = self.in_flight.pop_front().ok_or(Error::BadAnswer { what: "a response without a request" })?;
         match self.queues[request.partition as usize].handle_response(response, request.was_first, &mut self.results) {
             Ok(()) => self.has_abandoned = self.has_abandoned && self.queues.iter().any(Queue::has_abandoned),
             Err(error) if error.is_passing() || error.outcome() == Outcome::Unknown => return Err(error),

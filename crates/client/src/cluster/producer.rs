@@ -130,7 +130,9 @@ impl Producer {
         trace: Option<Box<TraceContext>>,
     ) -> Result<Delivery, Error> {
         if record.tombstone && !record.value.is_empty() {
-            return Err(Error::Server(crate::ApiError::Malformed { what: "a tombstone has no value".to_owned() }));
+            return Err(Error::Server(crate::ApiError::Malformed {
+                what: "a tombstone must not have a value".to_owned(),
+            }));
         }
         let bytes = encoded_bytes(&record);
         let max = MESSAGE_BYTES_MAX - REQUEST_BYTES;
@@ -203,7 +205,7 @@ impl Future for Delivery {
         let received = std::task::ready!(Pin::new(&mut self.0).poll(cx));
         Poll::Ready(match received {
             Ok(settled) => settled,
-            Err(_) => Err(Error::StreamBroken { why: "the task of the producer was aborted".to_owned() }),
+            Err(_) => Err(Error::StreamBroken { why: "the producer task was aborted".to_owned() }),
         })
     }
 }

@@ -121,7 +121,7 @@ impl Known {
         if foreign.is_empty() {
             return "no node has a valid address".to_owned();
         }
-        format!("another cluster answers: {}; the expected cluster is {ours}", foreign.join(", "))
+        format!("connected to another cluster: {}; the expected cluster is {ours}", foreign.join(", "))
     }
 }
 
@@ -231,7 +231,7 @@ impl Resolver {
             Ok(_) => Ok(()),
             Err(_) => {
                 let why = self.shared.known().last_error.clone();
-                Err(Error::NoServer { why: why.unwrap_or_else(|| "no node that answers knows a leader".to_owned()) })
+                Err(Error::NoServer { why: why.unwrap_or_else(|| "no reachable node knows a leader".to_owned()) })
             }
         }
     }
@@ -334,7 +334,7 @@ impl Shared {
                 None => Report::NoLeader(no_leader(address, &response)),
             },
             Ok(Err(error)) => Report::Failed(format!("{address}: {error}")),
-            Err(elapsed) => Report::Failed(format!("{address}: no answer within {:?}", elapsed.after)),
+            Err(elapsed) => Report::Failed(format!("{address}: no response within {:?}", elapsed.after)),
         }
     }
 
@@ -349,7 +349,7 @@ impl Shared {
                     }
                 }
                 Ok(Err(error)) => self.known().last_error = Some(format!("{seed}: {error}")),
-                Err(_) => self.known().last_error = Some(format!("{seed}: the name server does not answer")),
+                Err(_) => self.known().last_error = Some(format!("{seed}: the DNS lookup timed out")),
             }
         }
         if resolved.is_empty() { self.known().resolved.clone() } else { resolved }

@@ -64,7 +64,7 @@ impl Drop for Sending {
         if unsettled > 0 {
             tracing::error!(
                 records = unsettled,
-                "the runtime ends before the producer knows that its records are in the log"
+                "the runtime is shutting down before the producer's records were acknowledged"
             );
         }
         self.shared.pipeline().end(&Error::StreamEnded);
@@ -82,7 +82,7 @@ impl Sending {
         let mut pause = BACKOFF_MIN;
         // The number of failures since the last acknowledgement.
         let mut failures = 0;
-        let mut last_error = Error::NoServer { why: "the client asked none in time".to_owned() };
+        let mut last_error = Error::NoServer { why: "timed out before contacting a node".to_owned() };
         while shared.has_work().await {
             shared.pipeline().expire(clock::now(), &last_error);
             let Some(deadline) = shared.pipeline().next_deadline() else { continue };

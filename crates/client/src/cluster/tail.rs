@@ -159,7 +159,7 @@ impl ClusterTail {
                     return self.in_turn(record);
                 }
                 Ok(Some(Err(error))) => return Err(error),
-                Ok(None) => return Err(Error::StreamBroken { why: "the node has ended the stream".to_owned() }),
+                Ok(None) => return Err(Error::StreamBroken { why: "the node closed the stream".to_owned() }),
                 Err(_) => {
                     Box::pin(self.check_silence(idle_timeout)).await?;
                     self.stream.iter_mut().for_each(|stream| stream.last_seen = clock::now());

@@ -116,7 +116,10 @@ impl Member {
 
         if !owned.is_empty() {
             let group = &shared.group;
-            tracing::warn!(group, "the group went on without this member, from its last commit; it joins again");
+            tracing::warn!(
+                group,
+                "this member was removed from the group, which continues from its last commit; rejoining"
+            );
             // A consumer that no longer polls must not get partitions again.
             revoke(&self.changes, owned).await;
         }
@@ -196,7 +199,8 @@ impl Member {
             waited += self.heartbeat_pause();
             if waited > longest {
                 let what = format!(
-                    "its leader gives the topic {:?} to no member; let all members read this topic, or use another group",
+                    "its leader assigns the topic {:?} to no member; let all members read this topic, or use another \
+                     group",
                     self.session.topic
                 );
                 return Err(Error::Server(ApiError::GroupRefused { name: group.name, what }).into());

@@ -67,7 +67,7 @@ pub enum MirrorError {
         "the topic {topic:?} has {at_destination} partitions at the destination and only {at_source} at the source"
     )]
     MorePartitions { topic: String, at_source: usize, at_destination: usize },
-    #[error("the destination's topic {topic:?} excludes this mirror: {error}")]
+    #[error("the destination's topic {topic:?} has fenced this mirror: {error}")]
     Fenced { topic: String, error: Error },
     #[error("the destination refuses the record at offset {offset} of {topic:?}, partition {partition}: {error}")]
     Refused { topic: String, partition: u32, offset: u64, error: Error },

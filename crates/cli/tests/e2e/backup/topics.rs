@@ -160,7 +160,7 @@ fn a_time_in_a_gap_is_refused_if_more_than_a_trim_has_happened_there() {
         at(&node, "topic trim default 2 --yes");
         backup(&target, &node.rpc);
         let output = run(&["backup", "restore", &target, &dir, "--until-time", &moment], b"");
-        let is_refused = text(&output.stderr).contains("it lacks changes of topics or groups");
+        let is_refused = text(&output.stderr).contains("it lacks topic or group changes");
         assert_eq!((output.status.success(), is_refused), (is_restored, !is_restored), "{line}: {output:?}");
     }
 }

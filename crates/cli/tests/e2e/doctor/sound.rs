@@ -29,7 +29,9 @@ fn a_sound_cluster_has_no_findings_and_a_bug_report_has_everything_but_secrets()
             assert!(report.contains(&part), "{part}");
         }
     }
-    for part in ["===== findings", "leads, in term", "seedlog_ready 1", "# flag --server-tls-key-file", &key_file] {
+    for part in
+        ["===== findings", "is the leader in term", "seedlog_ready 1", "# flag --server-tls-key-file", &key_file]
+    {
         assert!(report.contains(part), "{part}: {report}");
     }
     let secrets = ["gossip.key", "server-key.pem", "root-client-key.pem", "ca-key.pem"];

@@ -209,7 +209,7 @@ fn a_fenced_mirror_without_records_to_copy_fails_and_moves_no_group() {
     at(&a, "consume -t t -g g");
     at(&b, "topic fence t 2 --required");
     for flags in [&["--fencing-token", "1"][..], &[]] {
-        has(&refusal(&a, &b, flags), "excludes this mirror");
+        has(&refusal(&a, &b, flags), "has fenced this mirror");
     }
     assert_eq!(at(&b, "consume -t t -g g"), "a1\n");
     once(&a, &b, &["--fencing-token", "2"]);

@@ -64,7 +64,7 @@ fn a_member_fails_if_the_leader_of_its_group_cannot_see_its_topic() {
     within(SOON, || text(&as_root("group describe shop").stdout).contains("orders").then_some(()));
     let unassigned = as_root("consume --group shop");
     assert_eq!(unassigned.status.code(), Some(1), "{unassigned:?}");
-    assert!(text(&unassigned.stderr).contains("gives the topic \"default\" to no member"), "{unassigned:?}");
+    assert!(text(&unassigned.stderr).contains("assigns the topic \"default\" to no member"), "{unassigned:?}");
 }
 
 #[test]

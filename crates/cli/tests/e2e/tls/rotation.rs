@@ -100,7 +100,7 @@ async fn until(cluster: &Cluster, certs: &Certs, client: &str, answers: bool) {
 
 /// Waits until each node has read the key file as often.
 fn until_keys_changed(cluster: &Cluster, times: usize) {
-    within(SOON, || (cluster.stderr().matches("gossip uses the changed keys").count() == 3 * times).then_some(()));
+    within(SOON, || (cluster.stderr().matches("reloaded the gossip keys").count() == 3 * times).then_some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

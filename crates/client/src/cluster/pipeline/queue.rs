@@ -49,7 +49,7 @@ impl Queue {
         let batch = &mut self.batches[self.answered];
         let response = match response {
             Ok(produced) if produced.count != batch.count() => {
-                Err(Error::BadAnswer { what: "an answer for a different number of records" })
+                Err(Error::BadAnswer { what: "a response for a different number of records" })
             }
             response => response,
         };
