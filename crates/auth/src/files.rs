@@ -67,8 +67,8 @@ async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
 
         watched.note_rejection(replaced.as_ref().err());
         match replaced {
-            Ok(()) => tracing::info!("the new access control list is in force"),
-            Err(error) => tracing::error!(%error, "the new access control list is broken; the old one stays in force"),
+            Ok(()) => tracing::info!("reloaded the access control list"),
+            Err(error) => tracing::error!(%error, "cannot reload the access control list; keeping the previous one"),
         }
     }
 }

@@ -17,7 +17,8 @@ static PATTERNS: RwLock<BTreeMap<String, Regex>> = RwLock::new(BTreeMap::new());
 
 /// Compiles a pattern for `regexMatch`, which matches nothing with any other pattern.
 pub fn add_pattern(pattern: &str) -> Result<(), String> {
-    let compiled = Regex::new(pattern).map_err(|error| format!("{pattern:?} is no regular expression: {error}"))?;
+    let compiled =
+        Regex::new(pattern).map_err(|error| format!("{pattern:?} is not a valid regular expression: {error}"))?;
     PATTERNS.write().unwrap_or_else(PoisonError::into_inner).insert(pattern.to_owned(), compiled);
     Ok(())
 }

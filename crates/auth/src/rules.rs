@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 /// Why a model or a policy cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadPolicy {
-    #[error("the model of the access control cannot be used: {why}")]
+    #[error("the access control model cannot be used: {why}")]
     Model { why: String },
     #[error("line {line} of the policy, {text:?}, cannot be used: {why}")]
     Rule { line: usize, text: String, why: String },
-    #[error("the policy has no rule, so that it allows nothing; a rule is a line such as: p, root, *, produce")]
+    #[error("the policy has no rules, so it allows nothing; a rule is a line such as: p, root, *, produce")]
     NoRule,
 }
 
@@ -126,7 +126,7 @@ fn check_action(name: &str) -> Result<(), String> {
     if Action::ALL.iter().any(|action| action.name() == name) {
         return Ok(());
     }
-    Err(format!("{name:?} is no action; the actions are {}", Action::ALL.map(Action::name).join(", ")))
+    Err(format!("{name:?} is not an action; the actions are {}", Action::ALL.map(Action::name).join(", ")))
 }
 
 /// The values of a line, separated by commas. A value in quotes may contain commas.
@@ -280,9 +280,13 @@ pub mod tests {
             (MODEL, "p, web, *, produce, allow", "it has 4 values after `p`"),
             (MODEL, "root, *, produce", "must begin with `p`"),
             (MODEL, "g, ann, operator", "must begin with `p`"),
-            (MODEL, "p, web, *, prodcue", "\"prodcue\" is no action; the actions are produce, consume, admin, peer"),
+            (
+                MODEL,
+                "p, web, *, prodcue",
+                "\"prodcue\" is not an action; the actions are produce, consume, admin, peer",
+            ),
             (&prefixes, "p, web, *-public, produce", "keyMatch would ignore \"-public\""),
-            (&patterns, "p, ro(ot, *, produce", "\"ro(ot\" is no regular expression"),
+            (&patterns, "p, ro(ot, *, produce", "\"ro(ot\" is not a valid regular expression"),
         ] {
             let error = Rules::read(model, &format!("{POLICY}{line}\n")).map(drop).unwrap_err();
             assert!(matches!(&error, BadPolicy::Rule { line: 3, text, .. } if text == line), "{error:?}");

@@ -8,9 +8,9 @@ pub enum BenchError {
     Io { what: String, error: io::Error },
     #[error("cannot start {program}: {error}")]
     Start { program: String, error: io::Error },
-    #[error("{program} ended with {status}{}", if .stderr.is_empty() { String::new() } else { format!(": {}", .stderr) })]
+    #[error("{program} exited with {status}{}", if .stderr.is_empty() { String::new() } else { format!(": {}", .stderr) })]
     Ended { program: String, status: String, stderr: String },
-    #[error("{program} said {output:?} where {wanted} was expected")]
+    #[error("{program} printed {output:?} where {wanted} was expected")]
     Unexpected { program: String, output: String, wanted: &'static str },
     #[error("{program} was not ready after {after:?}")]
     NotReady { program: String, after: Duration },

@@ -110,7 +110,7 @@ impl TopicsClient {
                 };
                 let response = client.consume(request).await?.into_inner();
                 offset =
-                    response.batches.first().ok_or_else(|| Status::unknown("an answer has no batch"))?.first_offset;
+                    response.batches.first().ok_or_else(|| Status::unknown("a response has no batch"))?.first_offset;
                 batches += 1;
             }
             Ok::<_, Status>(end as f64 / f64::from(batches))

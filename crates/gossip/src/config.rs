@@ -54,7 +54,7 @@ pub enum StartError {
 /// An address that can never be valid, as opposed to a name that does not resolve at the moment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{address:?} is not an address to join: {why}; valid forms are 10.0.0.1:8401, [fd00::1]:8401 and node-1.example:8401"
+    "{address:?} is not a valid join address: {why}; valid forms are 10.0.0.1:8401, [fd00::1]:8401 and node-1.example:8401"
 )]
 pub struct BadJoinAddress {
     pub address: String,

@@ -62,8 +62,8 @@ impl Gossip {
         move || *counters.lock()
     }
 
-    /// Tells the other nodes that this node leaves, and ends. Takes less than a probe interval. On return the port is
-    /// free.
+    /// Tells the other nodes that this node is leaving, and ends. Takes less than a probe interval. On return the port
+    /// is free.
     pub async fn leave(&self) {
         self.command(Command::Leave);
         self.ended().await;

@@ -16,11 +16,11 @@ pub struct Keys(Vec<[u8; KEY_BYTES]>);
 /// An error in a key file. It contains no part of a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadKeys {
-    #[error("there is no key: each line must have one, as `openssl rand -base64 32` prints it")]
+    #[error("no key found: each line must contain one, as `openssl rand -base64 32` prints it")]
     Empty,
-    #[error("line {line} is no key: a key has {KEY_BYTES} bytes in base64, as `openssl rand -base64 32` prints it")]
+    #[error("line {line} is not a key: a key has {KEY_BYTES} bytes in base64, as `openssl rand -base64 32` prints it")]
     NoKey { line: usize },
-    #[error("the key in line {line} is there twice")]
+    #[error("the key on line {line} is a duplicate")]
     Twice { line: usize },
     #[error("there are {count} keys, and at most {KEYS_MAX} are allowed")]
     TooMany { count: usize },

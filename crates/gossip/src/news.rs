@@ -23,7 +23,7 @@ pub fn log(members: &Members, before: Option<&Known>, now: &Known) {
                     other.name,
                     other.node_id
                 ),
-                None => tracing::warn!("{node} is unreachable: it does not answer at {addr}"),
+                None => tracing::warn!("{node} is unreachable: no response from {addr}"),
             }
         }
         (Some((State::Alive | State::Dead { .. }, _)), State::Left { .. }) => {

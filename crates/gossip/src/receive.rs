@@ -36,7 +36,7 @@ impl Task {
     /// Nodes without a common key do not find each other, and the reason must be in the log.
     fn warn_of_foreign(&mut self, from: SocketAddr, why: impl Display) {
         if self.may_warn() {
-            tracing::warn!(%from, %why, "gossip drops datagrams of a node; do both have the same keys?");
+            tracing::warn!(%from, %why, "dropping gossip datagrams from a node; do both have the same keys?");
         }
     }
 

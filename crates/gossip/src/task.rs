@@ -160,7 +160,7 @@ impl Task {
                 Event::Resolved(Resolved { address, found }) => self.ask_to_join(address, found),
                 Event::NewKeys => {
                     self.seal.set_keys(&self.keys.borrow());
-                    tracing::info!("gossip uses its new keys");
+                    tracing::info!("reloaded the gossip keys");
                 }
                 Event::Datagram(datagram) => self.receive_sealed(&datagram.bytes, datagram.from),
                 Event::Time => self.run_due_timers(),
@@ -194,7 +194,7 @@ impl Task {
         if late > tuning::stall(self.probe_interval) {
             // This node was stopped, so it cannot know whether the others were silent. Their datagrams wait in the
             // socket: handle them before any deadline.
-            tracing::warn!(?late, "gossip was stopped for a while; the deadlines of all other nodes are postponed");
+            tracing::warn!(?late, "gossip was stalled; postponing failure detection for all other nodes");
             self.counters.lock().stalled += 1;
             self.timers.postpone(late + tuning::probe_timeout(self.probe_interval));
         }
@@ -264,7 +264,7 @@ impl Task {
         let found: Vec<SocketAddr> = contact.found.keys().copied().collect();
         if *contact != before {
             if let Some(error) = &contact.error {
-                tracing::warn!(%address, %error, "an address to join does not resolve; trying again later");
+                tracing::warn!(%address, %error, "cannot resolve a join address; retrying later");
             }
             self.publish();
         }
@@ -325,7 +325,7 @@ impl Task {
         self.flush().await;
 
         if let Err(error) = result {
-            tracing::warn!(%error, "gossip could not tell the other nodes that this node leaves");
+            tracing::warn!(%error, "gossip could not tell the other nodes that this node is leaving");
         }
     }
 

@@ -73,7 +73,7 @@ pub async fn timeout<F: Future>(duration: Duration, future: F) -> Result<F::Outp
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not done after {after:?}")]
+#[error("timed out after {after:?}")]
 pub struct Elapsed {
     pub after: Duration,
 }

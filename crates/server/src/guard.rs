@@ -75,11 +75,11 @@ fn rank(acl: Option<&Acl>, path: &str, caller: &Caller) -> Result<Rank, Status> 
     }
     // `GetServers` has its own response for a caller without permissions.
     if !service.starts_with("log.v1.") || path == "/log.v1.Log/GetServers" {
-        return Ok(Rank::Stranger);
+        return Ok(Rank::Unauthenticated);
     }
     match permit(acl, caller, &ANY, ANY_TOPIC) {
         Ok(()) => Ok(Rank::Client),
-        Err(ApiError::Unauthenticated) => Ok(Rank::Stranger),
+        Err(ApiError::Unauthenticated) => Ok(Rank::Unauthenticated),
         Err(refused) => Err(refused.into()),
     }
 }

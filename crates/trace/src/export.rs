@@ -100,7 +100,7 @@ async fn append_to_file(file: &mut Option<DebugFile>, spans: &[Span], instance: 
     let Some(open) = file else { return };
     let lines: String = spans.iter().map(|span| SpanLine::of(span, instance).to_string()).collect();
     if let Err(error) = open.append(lines).await {
-        tracing::error!("writes no more traces to {}: {error}", open.path().display());
+        tracing::error!("stopped writing traces to {}: {error}", open.path().display());
         *file = None;
     }
 }

@@ -23,7 +23,7 @@ pub struct Endpoint {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{given:?} is no address of a collector: expected {}", Endpoint::EXPECTED)]
+#[error("{given:?} is not a collector address: expected {}", Endpoint::EXPECTED)]
 pub struct BadEndpoint {
     given: String,
 }
@@ -89,14 +89,14 @@ impl Collector {
         match sent {
             Ok(refused) => {
                 if was_failing {
-                    tracing::info!("the collector at {endpoint} takes traces again");
+                    tracing::info!("the collector at {endpoint} accepts traces again");
                 }
                 refused
             }
             Err(status) => {
                 if !was_failing {
                     let why = reason(&status);
-                    tracing::warn!("the collector at {endpoint} takes no traces, so they are dropped: {why}");
+                    tracing::warn!("the collector at {endpoint} does not accept traces, so they are dropped: {why}");
                 }
                 count
             }

@@ -27,7 +27,7 @@ pub struct Sampling {
 pub struct Ratio(f64);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{given:?} is no share: it must be a number from 0 to 1, such as 0.01")]
+#[error("{given:?} is not a ratio: it must be a number from 0 to 1, such as 0.01")]
 pub struct BadRatio {
     given: String,
 }

@@ -49,7 +49,8 @@ impl Identity {
             None => {
                 let common = certificate.subject().iter_common_name().map(|name| name.as_str());
                 let common: Result<Vec<&str>, _> = common.collect();
-                let common = common.map_err(|error| unreadable(format!("its common name is no text: {error}")))?;
+                let common =
+                    common.map_err(|error| unreadable(format!("its common name is not valid text: {error}")))?;
                 only("common names", common.into_iter())?.unwrap_or_default()
             }
         };

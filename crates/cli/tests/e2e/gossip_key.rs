@@ -32,12 +32,12 @@ fn the_key_is_replaced_under_load_and_a_node_with_another_key_stays_outside() {
         .args(["--http-addr", "none", "--data-dir", dir.path().join("node-3").to_str().unwrap()])
         .args(["--gossip-key-file", files[2].to_str().unwrap()]);
     let _outside = Process::start("node-3", &mut outside);
-    within(SOON, || one.stderr().contains("gossip drops datagrams of a node").then_some(()));
+    within(SOON, || one.stderr().contains("dropping gossip datagrams from a node").then_some(()));
 
     for (step, keys) in [key(1) + &*key(2), key(2) + &*key(1), key(2)].into_iter().enumerate() {
         for (node, file) in [(&one, &files[0]), (&two, &files[1])] {
             std::fs::write(file, &keys).unwrap();
-            let uses = |node: &Node| node.stderr().matches("gossip uses its new keys").count() > step;
+            let uses = |node: &Node| node.stderr().matches("reloaded the gossip keys").count() > step;
             within(SOON, || uses(node).then_some(()));
             must(&["produce", "--addr", &two.rpc], b"a record\n");
         }
@@ -66,5 +66,8 @@ fn a_start_with_a_broken_key_file_names_the_file_and_the_line() {
     assert!(error.contains(&format!("cannot read {}: No such file", file.display())), "{error}");
     std::fs::write(&file, key(1) + "secret\n").unwrap();
     let error = start();
-    assert!(error.contains(&format!("{}: line 2 is no key", file.display())) && !error.contains("secret"), "{error}");
+    assert!(
+        error.contains(&format!("{}: line 2 is not a key", file.display())) && !error.contains("secret"),
+        "{error}"
+    );
 }

@@ -12,7 +12,7 @@ fn logged(cluster: &Cluster, name: &str) -> Vec<String> {
     let said = cluster.stderr();
     let lines = said.lines().filter(|line| line.starts_with(&start)).filter_map(|line| line.split_once("Z "));
     let lines = lines.map(|(_, line)| line.trim_start().to_owned());
-    lines.filter(|line| !line.contains("a sync of this node's disk") && !line.contains("stopped for a while")).collect()
+    lines.filter(|line| !line.contains("a sync of this node's disk") && !line.contains("gossip was stalled")).collect()
 }
 
 fn count(lines: &[String], what: &str) -> usize {

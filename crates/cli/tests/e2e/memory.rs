@@ -195,7 +195,7 @@ fn bytes_that_wait_in_the_kernel_count_for_their_connection() {
 }
 
 #[test]
-fn idle_strangers_do_not_keep_health_checks_away() {
+fn idle_unauthenticated_connections_do_not_keep_health_checks_away() {
     let small = Small::start();
     let _held = hold(&small.node.http, 900, b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
     small.holds_after(200.0, "memory_connections_total");

@@ -27,7 +27,7 @@ const MEASURE_EVERY: Duration = Duration::from_millis(10);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// No call on the connection has passed a permission check yet, even if the client has a valid certificate.
-    Stranger,
+    Unauthenticated,
     /// Another node. Raft limits its messages, so its connection is neither counted nor closed.
     Node,
     /// A client, or a node that has made a client call on this connection.
@@ -106,7 +106,7 @@ impl Accounts {
 
     /// Opens the account of a new connection, which must call [`Account::close`] when it ends.
     pub fn open(&'static self) -> Account {
-        let state = Mutex::new(State { bytes: 0, rank: Rank::Stranger, is_closed: false, active: clock::now() });
+        let state = Mutex::new(State { bytes: 0, rank: Rank::Unauthenticated, is_closed: false, active: clock::now() });
         let shared = Arc::new(Shared {
             number: self.opened.fetch_add(1, Relaxed),
             state,
@@ -180,7 +180,7 @@ impl Accounts {
         });
 
         let with_rank = |rank| all.iter().filter(move |(_, state)| state.rank == rank);
-        let mut unauthenticated = with_rank(Rank::Stranger);
+        let mut unauthenticated = with_rank(Rank::Unauthenticated);
         let mut clients = with_rank(Rank::Client);
         let mut total_cost: usize = all.iter().map(|(_, state)| cost(state)).sum();
         let mut unauthenticated_cost: usize = unauthenticated.clone().map(|(_, state)| cost(state)).sum();
@@ -195,7 +195,7 @@ impl Accounts {
             let Some((number, state)) = next else { break };
 
             total_cost -= cost(state);
-            if state.rank == Rank::Stranger {
+            if state.rank == Rank::Unauthenticated {
                 unauthenticated_cost -= cost(state);
             }
             if self.close(open, *number) {
@@ -397,7 +397,7 @@ impl Drop for Charge {
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use super::Rank::{Client, Node, Stranger};
+    use super::Rank::{Client, Node, Unauthenticated};
     use super::*;
 
     fn connect(all: &'static Accounts, (rank, bytes): (Rank, usize)) -> Charge {
@@ -407,13 +407,13 @@ mod tests {
     }
 
     #[test]
-    fn strangers_go_first_but_keep_a_part_and_nodes_always_stay() {
+    fn unauthenticated_connections_go_first_but_keep_a_part_and_nodes_always_stay() {
         let cases = [
-            ([(Client, 500), (Stranger, 400), (Client, 100)], [false, false, false]),
-            ([(Client, 700), (Stranger, 200), (Client, 200)], [false, true, false]),
-            ([(Client, 980), (Client, 20), (Stranger, 100)], [true, false, false]),
-            ([(Client, 10), (Stranger, 10), (Client, 2_000)], [false, false, true]),
-            ([(Node, 5_000), (Client, 900), (Stranger, 100)], [false, false, false]),
+            ([(Client, 500), (Unauthenticated, 400), (Client, 100)], [false, false, false]),
+            ([(Client, 700), (Unauthenticated, 200), (Client, 200)], [false, true, false]),
+            ([(Client, 980), (Client, 20), (Unauthenticated, 100)], [true, false, false]),
+            ([(Client, 10), (Unauthenticated, 10), (Client, 2_000)], [false, false, true]),
+            ([(Node, 5_000), (Client, 900), (Unauthenticated, 100)], [false, false, false]),
         ];
         for (connections, closed) in cases {
             let all = &*Box::leak(Box::new(Accounts::new(1_000)));
@@ -452,9 +452,9 @@ mod tests {
     }
 
     #[test]
-    fn a_new_connection_replaces_the_oldest_stranger() {
+    fn a_new_connection_replaces_the_oldest_unauthenticated_one() {
         let all = &*Box::leak(Box::new(Accounts::new(1_000)));
-        let charges = [Node, Client, Stranger, Stranger].map(|rank| connect(all, (rank, 1)));
+        let charges = [Node, Client, Unauthenticated, Unauthenticated].map(|rank| connect(all, (rank, 1)));
         assert_eq!((all.limit_connections(4), all.limit_connections(3)), (0, 1));
         assert_eq!(charges.map(|charge| charge.account().is_closed()), [false, false, true, false]);
     }

@@ -183,7 +183,7 @@ impl Messages {
     fn poll_reserve(&mut self, context: &mut Context<'_>) -> Poll<Result<Reservation, Status>> {
         let account = self.buffer.account();
         let bytes = self.framing.length();
-        if account.rank() == Rank::Stranger {
+        if account.rank() == Rank::Unauthenticated {
             let what = format!("the message has {bytes} bytes, and this call allows fewer than {RESERVED_FROM_BYTES}");
             return Poll::Ready(Err(Status::invalid_argument(what)));
         }

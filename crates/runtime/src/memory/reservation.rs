@@ -21,7 +21,7 @@ const USE_MAX: Duration = Duration::from_secs(25);
 
 /// The node has not read the request, and the client can send it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no memory is free for a request of {bytes} bytes: other requests take the limit of {max} bytes")]
+#[error("not enough memory for a request of {bytes} bytes: other requests have used up the limit of {max} bytes")]
 pub struct NoMemory {
     bytes: usize,
     max: usize,

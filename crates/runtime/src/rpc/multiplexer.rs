@@ -118,7 +118,7 @@ impl Accepted {
         {
             // Each fault has its own line, so that one persistent client does not hide the others.
             static WARNINGS: Warnings = Warnings::new(10);
-            WARNINGS.warn(&error.to_string(), &format!("closed the Kafka connection of {from}: {error}"));
+            WARNINGS.warn(&error.to_string(), &format!("closed the Kafka connection from {from}: {error}"));
         }
     }
 }

@@ -170,9 +170,10 @@ impl Service<Request<Body>> for Current {
         let is_grpc = is_grpc(&request);
         let services = self.services.borrow();
         let http = if is_grpc { None } else { self.http.as_ref() };
-        let admitted = if http.is_some() { Ok(Rank::Stranger) } else { services.admit(request.uri().path(), &caller) };
+        let admitted =
+            if http.is_some() { Ok(Rank::Unauthenticated) } else { services.admit(request.uri().path(), &caller) };
         let rank = match admitted {
-            Ok(Rank::Stranger) if account.rank() == Rank::Node => Rank::Client,
+            Ok(Rank::Unauthenticated) if account.rank() == Rank::Node => Rank::Client,
             Ok(rank) => rank,
             Err(refused) => {
                 let mut response = refused.into_http();
@@ -283,7 +284,7 @@ impl Listener {
         crate::select! {
             served = serve => served.map_err(io::Error::other),
             () = drain_timeout => {
-                tracing::warn!(after = ?DRAIN_MAX, "calls that were still open at the shutdown were cut off");
+                tracing::warn!(after = ?DRAIN_MAX, "aborted the calls that were still open at shutdown");
                 Ok(())
             }
         }

@@ -200,7 +200,7 @@ impl Listener {
         drop(under_way);
         phase.send(Phase::Draining);
         if clock::timeout(DRAIN_MAX, all_done.recv()).await.is_err() {
-            tracing::warn!(after = ?DRAIN_MAX, "calls that were still open at the shutdown were cut off");
+            tracing::warn!(after = ?DRAIN_MAX, "aborted the calls that were still open at shutdown");
             phase.send(Phase::Cut);
         }
         Ok(())

@@ -117,7 +117,7 @@ impl ClientTls {
                 && rejection != *last_rejection
             {
                 expiry::count_rejected();
-                tracing::warn!("new connections use the certificates from before: {why}");
+                tracing::warn!("cannot reload the certificates; keeping the previous ones: {why}");
             }
             *last_rejection = rejection;
         })

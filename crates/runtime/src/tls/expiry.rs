@@ -29,7 +29,7 @@ impl Validity {
         let permanent_fault = if !is_for_servers {
             Some("is not for servers")
         } else if leaf.is_ca() {
-            Some("is that of a CA")
+            Some("is a CA certificate")
         } else if hosts_of(chain).is_empty() {
             Some("names no host")
         } else {

@@ -44,7 +44,7 @@ pub fn to_client(error: &io::Error, host: &str, own_fault: impl FnOnce() -> Opti
 /// The server's message for a failed handshake.
 pub fn to_server(error: &io::Error) -> String {
     match tls_error(error) {
-        Some(Error::NoCertificatesPresented) => "the client showed no certificate".to_owned(),
+        Some(Error::NoCertificatesPresented) => "the client presented no certificate".to_owned(),
         Some(Error::InvalidCertificate(why)) => format!("the client's certificate {}", of_certificate(why, "clients")),
         Some(Error::AlertReceived(alert)) => format!("the client refused this server: {}", of_alert(*alert)),
         _ => error.to_string(),
@@ -64,11 +64,11 @@ pub(super) fn of_certificate(error: &CertificateError, host: &str) -> String {
                 ServerName::DnsName(name) => name.as_ref().to_owned(),
                 _ => host.to_owned(),
             };
-            format!("is for other names than {expected}: {}", names(presented))
+            format!("is not valid for {expected}; its names: {}", names(presented))
         }
-        CertificateError::NotValidForName => format!("is for other names than {host}"),
+        CertificateError::NotValidForName => format!("is not valid for {host}"),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "is for another purpose: clients and servers need certificates of their own kind".to_owned()
+            "has the wrong extended key usage: clients need clientAuth, and servers need serverAuth".to_owned()
         }
         error => format!("is not valid: {error}"),
     }
@@ -81,22 +81,22 @@ fn names(presented: &[String]) -> String {
         inner.unwrap_or(name).trim_matches('"').to_owned()
     };
     match presented {
-        [] => "it has none".to_owned(),
+        [] => "none".to_owned(),
         presented => presented.iter().map(plain).collect::<Vec<_>>().join(", "),
     }
 }
 
 fn of_alert(alert: AlertDescription) -> String {
     match alert {
-        AlertDescription::CertificateRequired => "it wants a certificate".to_owned(),
-        AlertDescription::UnknownCA => "the certificate is signed by a CA that it does not know".to_owned(),
+        AlertDescription::CertificateRequired => "it requires a client certificate".to_owned(),
+        AlertDescription::UnknownCA => "the certificate is signed by a CA that it does not trust".to_owned(),
         AlertDescription::CertificateExpired => "the certificate has expired".to_owned(),
         // The server's response to a signature of another CA of the same name.
-        AlertDescription::DecryptError => "the certificate is signed by a CA that it does not know".to_owned(),
+        AlertDescription::DecryptError => "the certificate is signed by a CA that it does not trust".to_owned(),
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
-        | AlertDescription::CertificateUnknown => "the certificate is not valid there".to_owned(),
-        AlertDescription::ProtocolVersion => "the other side has no TLS 1.3".to_owned(),
+        | AlertDescription::CertificateUnknown => "it considers the certificate invalid".to_owned(),
+        AlertDescription::ProtocolVersion => "the other side does not support TLS 1.3".to_owned(),
         alert => format!("{alert:?}"),
     }
 }

@@ -21,13 +21,13 @@ pub struct TlsFiles {
 pub enum BadTlsFile {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    #[error("{} has no {what} in PEM form", path.display())]
+    #[error("{} has no {what} in PEM format", path.display())]
     Missing { path: PathBuf, what: &'static str },
     #[error("{} is not valid PEM: {why}", path.display())]
     NotPem { path: PathBuf, why: String },
     #[error("{} cannot be used: {why}", path.display())]
     Unusable { path: PathBuf, why: String },
-    #[error("the key {} does not belong to the certificate {}", key.display(), cert.display())]
+    #[error("the key {} does not match the certificate {}", key.display(), cert.display())]
     OtherKey { cert: PathBuf, key: PathBuf },
 }
 

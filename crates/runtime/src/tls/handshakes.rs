@@ -89,7 +89,7 @@ impl Handshakes {
             given_up.task.abort();
         }
         Refusal::TooMany.count();
-        let what = format!("closed a connection without a TLS handshake: {HANDSHAKES_MAX} others were under way");
+        let what = format!("closed a connection without a TLS handshake: {HANDSHAKES_MAX} others were in progress");
         warn("handshakes", &what);
     }
 }
@@ -116,7 +116,7 @@ async fn handshake(
         Err(_) => (Refusal::Late, format!("no TLS handshake within {HANDSHAKE_MAX:?}")),
     };
     refusal.count();
-    warn(&why, &format!("refused a connection of {address}: {why}"));
+    warn(&why, &format!("refused a connection from {address}: {why}"));
     None
 }
 

@@ -91,7 +91,7 @@ impl ServerTls {
     /// # Errors
     /// If the certificate has no subject.
     pub(super) fn identity(&self, chain: &[CertificateDer<'_>]) -> Result<Identity, String> {
-        let (own, intermediates) = chain.split_first().ok_or("the client showed no certificate")?;
+        let (own, intermediates) = chain.split_first().ok_or("the client presented no certificate")?;
         let current = self.current();
         let signed_by =
             |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(own, intermediates, UnixTime::now()).is_ok();
@@ -119,13 +119,13 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<Stri
         match next {
             Ok(next) => {
                 *tls.current.write().expect("no holder panics") = Arc::new(next);
-                tracing::info!("new connections use the changed certificates");
+                tracing::info!("reloaded the certificates; new connections use them");
             }
             Err(error) => {
                 rejected = Some(read);
                 if is_new {
                     expiry::count_rejected();
-                    tracing::error!("new connections use the certificates from before: {error}");
+                    tracing::error!("cannot reload the certificates; keeping the previous ones: {error}");
                 }
             }
         }

@@ -24,11 +24,11 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     });
     // This CA has the same name.
     let other = Certs::init(dir.path().join("other"));
-    let unknown_ca = "the server refused this client: the certificate is signed by a CA that it does not know";
+    let unknown_ca = "the server refused this client: the certificate is signed by a CA that it does not trust";
     for (addr, flags, wanted) in [
         (&node.rpc, [other.trust(), certs.show("root-client")], "the server's certificate is signed by an unknown CA"),
         (&node.rpc, [certs.trust(), other.show("root-client")], unknown_ca),
-        (&node.rpc, [certs.trust(), vec![]], "the server refused this client: it wants a certificate"),
+        (&node.rpc, [certs.trust(), vec![]], "the server refused this client: it requires a client certificate"),
         (&node.rpc, [vec![], vec![]], "see --tls-ca, --tls-cert and --tls-key"),
         (&node.http, [certs.trust(), certs.show("root-client")], "the server does not speak TLS at this port"),
     ] {
@@ -58,7 +58,7 @@ fn a_certificate_for_other_names_is_refused_with_its_names() {
     let Secured { node, certs, .. } =
         &Secured::start(|certs| certs.issue("server", &["--host", "node-1.example.org,10.0.0.9"]));
     let said = said(&node.rpc, &[certs.trust(), certs.show("root-client")].concat());
-    let wanted = "the server's certificate is for other names than 127.0.0.1: node-1.example.org, 10.0.0.9";
+    let wanted = "the server's certificate is not valid for 127.0.0.1; its names: node-1.example.org, 10.0.0.9";
     assert!(said.contains(wanted), "{said}");
 }
 

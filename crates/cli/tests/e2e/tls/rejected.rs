@@ -77,7 +77,7 @@ fn a_node_that_starts_with_the_certificate_of_a_client_is_not_ready_until_it_get
 fn a_node_that_starts_with_the_certificate_of_a_ca_or_without_hosts_is_not_ready() {
     let authority = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     for (hosts, is_ca, fault) in
-        [(vec!["127.0.0.1".to_owned()], authority, "is that of a CA"), (vec![], rcgen::IsCa::NoCa, "names no host")]
+        [(vec!["127.0.0.1".to_owned()], authority, "is a CA certificate"), (vec![], rcgen::IsCa::NoCa, "names no host")]
     {
         let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new(hosts).unwrap());
         params.is_ca = is_ca;

@@ -112,7 +112,7 @@ fn a_collector_that_is_away_delays_nothing_and_the_lost_spans_are_counted() {
     while dropped() < 5.0 {
         assert!(started.elapsed() < crate::node::SOON, "{}", node.stderr());
     }
-    assert_eq!(node.stderr().matches("the collector at http://127.0.0.1:1 takes no traces").count(), 1);
+    assert_eq!(node.stderr().matches("the collector at http://127.0.0.1:1 does not accept traces").count(), 1);
 }
 
 #[test]
