@@ -5,10 +5,10 @@ use crate::logs::LogFormat;
 use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-/// The first help fits one screen. The help of each command lists the global options.
+/// The top-level help fits on one screen. The help of each command lists the global options.
 const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
 const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.\n\
-Exit codes: 0 success, 1 failure, 2 wrong usage; `seedlog man` has all.";
+Exit codes: 0 success, 1 failure, 2 usage error; see `seedlog man` for more.";
 
 /// The end of the man page.
 pub const MANUAL: &str = "\
@@ -30,14 +30,14 @@ To run it as a service:
 Results go to stdout, everything else to stderr.
 
 Exit codes:
-  0  success (also if the reader of stdout closed the pipe)
+  0  success (even if the reader of stdout closed the pipe)
   1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings;
      `status`: a problem
-  2  wrong usage; `node verify`: the directory was not checked
-  3  unknown outcome: records, or a change of a topic, a group or the cluster, were sent but not answered,
+  2  usage error; `node verify`: the directory was not checked
+  3  unknown outcome: records, or a change of a topic, a group or the cluster, were sent but got no response,
      so they may still take effect
-  130  Ctrl-C ended the command; `dev`, `agent`, `mirror` and `consume --group --follow` stop in
-     good order and end with 0";
+  130  interrupted by Ctrl-C; `dev`, `agent`, `mirror` and `consume --group --follow` shut down
+     gracefully and exit with 0";
 
 /// A durable, replicated commit log: append records, read them in order by offset
 #[derive(Debug, Parser)]
@@ -47,7 +47,7 @@ pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
 
-    /// Format of the results on stdout
+    /// Output format for results on stdout
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Output,
 
@@ -55,33 +55,33 @@ pub struct Cli {
     #[arg(long, global = true, env = "SEEDLOG_LOG", value_name = "FILTER")]
     pub log: Option<String>,
 
-    /// Format of the log on stderr
+    /// Log format on stderr
     #[arg(long, global = true, value_enum, default_value_t, env = "SEEDLOG_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: LogFormat,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a node, or a cluster of nodes, on loopback to try seedlog
+    /// Run a local node or cluster to try out seedlog
     Dev(crate::dev::Dev),
     /// Run a node as a service
     Agent(crate::agent::args::Agent),
     /// Append the lines of a file or of stdin as records
     Produce(crate::produce::Produce),
-    /// Print the values of records, one per line
+    /// Print record values, one per line
     Consume(crate::consume::args::Consume),
-    /// Say whether the cluster and each node are well
+    /// Show the health of the cluster and of each node
     #[command(after_help = crate::status::HELP)]
     Status(Connection),
-    /// Find the problems of a cluster or a node, and suggest fixes
+    /// Diagnose a cluster or a node, and suggest fixes
     Doctor(crate::doctor::Doctor),
     /// Create, list, describe, change or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// List, describe, move or delete consumer groups
+    /// List, describe or delete consumer groups, or reset offsets
     #[command(subcommand)]
     Group(GroupCommand),
-    /// List and change the nodes of the cluster, and its leader
+    /// Manage cluster membership and leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Check one node and its data, or set its log level
@@ -90,16 +90,16 @@ pub enum Command {
     /// Create, verify or restore a backup
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Collect what a bug report needs, or print traces
+    /// Collect a debug bundle, or print traces
     #[command(subcommand)]
     Debug(DebugCommand),
     /// Copy the topics of another cluster into this one
     Mirror(crate::mirror::Mirror),
     /// Create and show certificates, keys and policy files
     Certs(crate::certs::Certs),
-    /// Measure how fast a node acknowledges and returns records
+    /// Measure produce and consume throughput and latency
     Bench(crate::bench::args::Bench),
-    /// Answer the hooks of Metacontroller, which creates a Kubernetes service for each pod
+    /// Serve the Metacontroller hooks that create a Kubernetes service for each pod
     #[command(hide = true)]
     K8sHook(crate::k8s_hook::Hook),
     /// Print a completion script for a shell
@@ -114,16 +114,16 @@ pub enum Command {
 pub enum TopicCommand {
     /// Create a topic
     Create(crate::topic::settings::Create),
-    /// List the topics with their sizes
+    /// List topics and their sizes
     #[command(after_help = crate::topic::show::LIST_HELP)]
     List(Connection),
-    /// Print a topic's settings, and the offsets of its partitions
+    /// Show a topic's settings and partition offsets
     Describe(crate::topic::show::Describe),
     /// Change a topic's retention or partitions, or make it writable
     Set(crate::topic::settings::Set),
     /// Delete the records before an offset
     Trim(crate::topic::delete::Trim),
-    /// Refuse records from producers that were replaced
+    /// Reject writes from producers that have been replaced
     Fence(crate::topic::settings::Fence),
     /// Delete a topic with all its records
     Delete(crate::topic::delete::Delete),
@@ -131,64 +131,64 @@ pub enum TopicCommand {
 
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List the consumer groups with their lag
+    /// List consumer groups and their lag
     #[command(after_help = crate::group::show::LIST_HELP)]
     List(Connection),
-    /// Print a group's members, and the offset and the lag of each partition
+    /// Show a group's members, and its committed offset and lag for each partition
     Describe(crate::group::show::Describe),
-    /// Choose where a group without members goes on
+    /// Reset a group's offsets
     Seek(crate::group::change::Seek),
-    /// Delete a group without members, and its committed offsets
+    /// Delete an empty group and its committed offsets
     Delete(crate::group::change::Delete),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// List the nodes of the cluster: which one leads, and how far the others are behind
+    /// List the nodes with their roles and replication lag
     #[command(after_help = crate::nodes::HELP)]
     Nodes(Connection),
     /// Remove a node from the cluster
     Remove(crate::change::Remove),
     /// Replace a voter with another node
     Replace(crate::change::Replace),
-    /// Make another node the leader
+    /// Transfer leadership to another node
     TransferLeader(crate::change::TransferLeader),
-    /// Raise the cluster's feature level after an upgrade of all nodes
+    /// Raise the cluster's feature level after upgrading all nodes
     #[command(after_help = crate::change::RAISE_LEVEL_HELP)]
     RaiseLevel(Connection),
-    /// Found a new cluster from the data of the last node, after a majority was lost for good
+    /// Create a new cluster from a surviving node after a permanent loss of quorum
     Recover(crate::recover::Recover),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// Ask whether a node answers
+    /// Check whether a node responds
     #[command(after_help = crate::ping::HELP)]
     Ping(Connection),
     /// Check the log of a running node and repair damage
     #[command(after_help = crate::scrub::HELP)]
     Scrub(Connection),
-    /// Check the data directory of a stopped node; change nothing
+    /// Check the data directory of a stopped node (read-only)
     Verify(crate::verify::Verify),
-    /// Show or change what running nodes write to their logs
+    /// Show or change the log levels of running nodes
     LogLevel(crate::log_level::LogLevel),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Copy the new records of the log to a directory or a bucket
+    /// Take an incremental backup to a directory or a bucket
     Create(crate::backup::Backup),
-    /// Check a backup
+    /// Check the integrity of a backup
     Verify(crate::backup::verify::VerifyBackup),
-    /// Begin a new cluster with the log of a backup
+    /// Restore a backup into a new cluster
     Restore(crate::backup::restore::Restore),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
-    /// Write what a bug report needs into one file
+    /// Collect diagnostics for a bug report into one file
     Bundle(crate::debug_bundle::DebugBundle),
-    /// Print the calls in the trace files of a node as trees with times
+    /// Print the requests in a node's trace files as span trees with timings
     Trace(crate::trace::Trace),
 }
 

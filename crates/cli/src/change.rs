@@ -10,15 +10,15 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any member; the leader makes the change, and the command ends when the change is committed.
-The leader sends no more entries to a removed node. Do not remove a node that only gets a new address:
-the node keeps its place.
+--addr can be any member. The leader makes the change, and the command returns once it is committed. The leader
+stops replicating to the removed node. Do not remove a node just because its address changes: it remains a member at
+its new address.
 
 Examples:
   seedlog cluster remove node-3
   seedlog cluster remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
 pub struct Remove {
-    /// The node's id, or its name if no other node has the same name: see `seedlog cluster nodes`
+    /// Node id or unique node name; see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
     pub node: String,
 
@@ -28,23 +28,24 @@ pub struct Remove {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Both happen in one change: NEW becomes a voter, and OLD leaves the cluster. NEW must be running, belong to
-this cluster and not be a voter: it is a learner, or a node that was removed before. The leader first sends
-NEW the missing part of the log; if this takes longer than a few seconds, run the command again. The leader
-refuses the change if the new voters would have no running majority.
+In a single membership change, NEW becomes a voter and OLD leaves the cluster. NEW must be a running node of this
+cluster that is not a voter: either a learner or a previously removed node. NEW first has to catch up with the
+leader; if that takes more than a few seconds, run the command again. The leader rejects the change unless a
+majority of the new voters is running.
 
-A machine that comes back with an empty disk and its old name replaces itself without this command. A node
-with a new name votes as soon as it has the log; then use `seedlog cluster remove OLD`.
+You do not need this command for a machine that comes back with an empty disk and its old name: it replaces itself
+automatically. A node with a new name becomes a voter as soon as it has caught up; then run `seedlog cluster remove
+OLD`.
 
 Examples:
   seedlog cluster replace node-3 node-4
   seedlog cluster replace 00c0ffee00c0ffee node-3 --addr 127.0.0.1:8410")]
 pub struct Replace {
-    /// The voter that leaves: its id, or its name if no other voter has the same name
+    /// Id or unique name of the voter to remove
     #[arg(value_name = "OLD")]
     pub old: String,
 
-    /// The node that becomes a voter: its id, or its name if no other has the same name; see `seedlog status`
+    /// Id or unique name of the node to promote to voter; see `seedlog status`
     #[arg(value_name = "NEW")]
     pub new: String,
 
@@ -54,13 +55,13 @@ pub struct Replace {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
---addr may name any member. The command ends when the new leader leads.
+--addr can be any member. The command returns once the new leader has taken over.
 
 Examples:
   seedlog cluster transfer-leader                   before the leader's machine is shut down
   seedlog cluster transfer-leader node-2")]
 pub struct TransferLeader {
-    /// A voter's id, or its name if no other node has the same name [default: the voter with the longest log]
+    /// Id or unique name of a voter [default: the voter with the longest log]
     #[arg(value_name = "ID")]
     pub node: Option<String>,
 
@@ -69,9 +70,9 @@ pub struct TransferLeader {
 }
 
 pub const RAISE_LEVEL_HELP: &str = "\
-Run this command after you have upgraded all nodes. The nodes then use what is new in the log's format. Before
-that, each node can still go back to the older version; afterwards, none can. The command changes nothing if a
-member does not support the new level, and names this member. `seedlog status` shows the levels.
+Run this command after upgrading all nodes, to enable the new features of the log format. Until then any node can be
+downgraded; afterwards none can. If a member does not support the new level, the command reports that member and
+changes nothing. `seedlog status` shows the feature levels.
 
 Examples:
   seedlog cluster raise-level

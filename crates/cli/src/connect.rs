@@ -32,7 +32,7 @@ const OTHER_ANSWERS_MAX: Duration = Duration::from_secs(1);
 /// The flags of a command that asks one node.
 #[derive(Debug, Args)]
 pub struct Connection {
-    /// gRPC addresses of nodes, separated by commas; the command uses the first that answers
+    /// Comma-separated gRPC addresses of nodes; the first one that responds is used
     #[arg(long, env = ADDR, default_value = DEFAULT_ADDR, value_name = "HOST:PORT,...", value_delimiter = ',',
           value_parser = server_addr)]
     pub addr: Vec<String>,
@@ -47,8 +47,7 @@ pub struct ClusterConnection {
     #[command(flatten)]
     pub servers: Connection,
 
-    /// Give up after this long without progress, such as 1m [default: 30s; at the first failure if the cluster has one
-    /// node]
+    /// Give up after this long without progress, such as 1m [default: 30s; no retries on a single-node cluster]
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Age>,
 }

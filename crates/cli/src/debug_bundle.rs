@@ -15,9 +15,9 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file has what `seedlog doctor` and `seedlog status` say, and of each node that answers the settings, the
-newest log lines and the metrics. It has addresses and names of files, but no keys and no records. The exit
-code is 1 if no node gives its data.
+The file contains the output of `seedlog doctor` and `seedlog status`, plus the settings, recent log lines and
+metrics of each node that responds. It includes addresses and file names, but no keys or records. Exits with 1 if no
+node returns diagnostics.
 
 Examples:
   seedlog debug bundle

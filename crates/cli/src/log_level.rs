@@ -10,20 +10,19 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command changes the node at --addr, or with --all every node of the cluster. The change lasts until the
-node stops; `seedlog agent --log` sets the levels of the next start. The levels are off, error, warn, info,
-debug and trace.
+Applies to the node at --addr, or to every node with --all. The change lasts until the node stops; use `seedlog
+agent --log` to set the levels at startup. The levels are off, error, warn, info, debug and trace.
 
 Examples:
   seedlog node log-level                                     shows the levels
   seedlog node log-level seedlog_raft=debug --all
   seedlog node log-level warn seedlog_gossip=info audit=warn")]
 pub struct LogLevel {
-    /// MODULE=LEVEL, or LEVEL for all modules without a level of their own [default: changes nothing]
+    /// MODULE=LEVEL, or LEVEL for all modules without a level of their own [default: show the levels]
     #[arg(value_name = "MODULE=LEVEL", value_delimiter = ',')]
     pub levels: Vec<String>,
 
-    /// Ask all nodes of the cluster
+    /// Apply to all nodes in the cluster
     #[arg(long)]
     pub all: bool,
 

@@ -24,22 +24,23 @@ const TROUBLE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each record keeps its topic, its partition and its offset. The mirror keeps no state of its own: you can stop or
-kill it and start it again on any machine, and no record is copied twice. Other programs cannot write to a copy
-until `seedlog topic set NAME --writable`. Trims, retention and deletions of topics are not copied.
-The committed offsets of consumer groups are copied about once a second, and at the end of --once.
+Records keep their topic, partition and offset. The mirror is stateless: you can stop or kill it and restart it on
+any machine without duplicating records. A mirrored topic is read-only for other clients until you run `seedlog
+topic set NAME --writable`. Trims, retention and topic deletions are not mirrored.
+
+Consumer group offsets are copied about once a second, and at the end of --once.
 
 Examples:
   seedlog mirror --from eu-1:8400,eu-2:8400 --addr us-1:8400,us-2:8400
   seedlog mirror --from eu-1:8400 --addr us-1:8400 -t orders   copies only this topic
-  seedlog mirror --from old:8400 --addr new:8400 --once        copies the present records, then ends
+  seedlog mirror --from old:8400 --addr new:8400 --once        copies the existing records, then exits
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
 pub struct Mirror {
-    /// Servers of the source cluster, separated by commas; one that answers is enough
+    /// Comma-separated addresses of source nodes; one reachable node is enough
     #[arg(long, value_name = "HOST:PORT,..", required = true, value_delimiter = ',', value_parser = server_addr)]
     pub from: Vec<String>,
 
-    /// Servers of the destination cluster, separated by commas; one that answers is enough
+    /// Comma-separated addresses of destination nodes; one reachable node is enough
     #[arg(long, env = ADDR, default_value = DEFAULT_ADDR, value_name = "HOST:PORT,..", value_delimiter = ',',
           value_parser = server_addr)]
     pub addr: Vec<String>,
@@ -47,15 +48,15 @@ pub struct Mirror {
     #[command(flatten)]
     pub tls: Tls,
 
-    /// The topics to copy, separated by commas [default: all, also future ones]
+    /// Comma-separated topics to mirror [default: all, including topics created later]
     #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::topic::name)]
     pub topics: Vec<String>,
 
-    /// Copy nothing; print how far the copy is
+    /// Print the mirror's lag without copying anything
     #[arg(long)]
     pub status: bool,
 
-    /// End when all records are copied that the source had at the start of the command
+    /// Exit after copying the records that the source had when the command started
     #[arg(long, conflicts_with = "status")]
     pub once: bool,
 
@@ -64,11 +65,11 @@ pub struct Mirror {
     #[arg(long, conflicts_with = "status")]
     pub skip_trimmed: bool,
 
-    /// Do not ask before --skip-trimmed deletes records
+    /// Skip the confirmation prompt of --skip-trimmed
     #[arg(long, short, requires = "skip_trimmed")]
     pub yes: bool,
 
-    /// Stop when the fencing token of the destination is higher than this one (see `seedlog topic fence`)
+    /// Stop if the destination's fencing token is higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N")]
     pub fencing_token: Option<u64>,
 }

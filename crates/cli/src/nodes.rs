@@ -8,9 +8,9 @@ use crate::table::{or_dash, table};
 use serde_json::{Value, json};
 
 pub const HELP: &str = "\
-LAG is the number of entries of the leader's log that a node does not have yet, as far as the leader knows.
-`seedlog status` shows more about each node. With --output json the result is a list of objects with id,
-name, rpc_addr, is_leader, role, matched_index and lag; null stands for an unknown value.
+LAG is the number of log entries by which a node is behind, as seen by the leader. `seedlog status` shows more
+detail for each node. With --output json the result is a list of objects with id, name, rpc_addr, is_leader, role,
+matched_index and lag; unknown values are null.
 
 Examples:
   seedlog cluster nodes

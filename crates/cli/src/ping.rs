@@ -7,8 +7,8 @@ use seedlog_runtime::clock;
 use serde_json::json;
 
 pub const HELP: &str = "\
-The exit code is 0 if a node at --addr answers, and 1 if none does. The container image uses this command as its
-health check. `seedlog status` looks at the whole cluster.
+Exits with 0 if a node at --addr responds, and with 1 otherwise. The container image uses this command as its health
+check. To check the whole cluster, use `seedlog status`.
 
 Examples:
   seedlog node ping

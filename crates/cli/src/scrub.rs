@@ -8,11 +8,11 @@ use serde_json::json;
 use std::process::ExitCode;
 
 pub const HELP: &str = "\
-The first node at --addr that answers checks its own copy of the log and repairs damage with entries from
-its peers. The node stays in service meanwhile. Nodes also do this by themselves, slowly: see `seedlog agent
+The first node at --addr that responds checks its copy of the log and repairs damaged entries from its peers. It
+continues to serve requests during the check. Nodes also scrub slowly in the background: see `seedlog agent
 --scrub-rate`.
 
-Exit code 1: some data is damaged, and no other node has it.
+Exits with 1 if data is damaged and no other node has a copy.
 
 Examples:
   seedlog node scrub --addr 127.0.0.1:8410

@@ -27,10 +27,10 @@ Examples:
   seedlog man agent > seedlog-agent.1
   seedlog man --dir /usr/local/share/man/man1")]
 pub struct Man {
-    /// Print the page of this subcommand [default: the page of `seedlog`]
+    /// Print the man page for this subcommand [default: the page for `seedlog`]
     pub command: Option<String>,
 
-    /// Write the pages of all commands into this directory instead
+    /// Write the man pages for all commands to this directory instead
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, conflicts_with = "command")]
     pub dir: Option<PathBuf>,
 }

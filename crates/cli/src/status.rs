@@ -20,27 +20,27 @@ use std::time::Duration;
 const OTHER_ANSWERS_MAX: Duration = Duration::from_millis(2300);
 
 pub const HELP: &str = "\
-The first line says whether the cluster is well: one node leads, all members answer and are ready, and none has a
-full disk or a damaged log. The exit code is 0 if it is, and 1 if it is not. `seedlog node ping` asks only whether
-one node answers. If this machine reaches only the node at --addr, as through a forwarded port, the command
-cannot tell whether the other members are ready; the exit code is then 0 if gossip hears them.
+The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, and none has
+a full disk or a damaged log. Exits with 0 if it is healthy, and with 1 otherwise. To check only that one node
+responds, use `seedlog node ping`. If only the node at --addr is reachable, for example through a forwarded port,
+the readiness of the other members is unknown; the command then exits with 0 if gossip reports them alive.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
-           a node that the cluster knows by gossip only, for example because the node was removed
-RECORDS    the records that the node has, in all topics
-LAG        entries of the leader's log that the node does not have yet, as far as the leader knows
+           a node known only through gossip, such as a removed node
+RECORDS    number of records on the node, across all topics
+LAG        log entries by which the node is behind, as seen by the leader
 LEVEL      the cluster's feature level, and the newest one that the node supports: see
            `seedlog cluster raise-level`
 FREE       free space on the node's disk
-STATE      whether the node has answered this command and is ready; for a node with a problem
-           also what gossip reports
+STATE      whether the node responded and is ready; for an unhealthy node,
+           also its gossip state
 
-All topics share the segments of one log, and a node removes only its oldest segments. If old records keep much
-space of deleted records in use, the command names their topics below the table. It also warns there when
-topics, producers or consumer groups take 80 % of a limit, and when a node has less memory than the others.
+All topics share the segments of one log, and a node removes only its oldest segments. Topics whose old records
+prevent a lot of disk space from being reclaimed are listed below the table. Warnings also appear there when topics,
+producers or consumer groups reach 80 % of a limit, and when a node has less memory than the others.
 
-`seedlog cluster nodes` shows the ids. With --output json the result is an object with `is_well`, `verdict` and the
-list `members`, which has more values; null stands for an unknown value.
+`seedlog cluster nodes` shows the node ids. With --output json the result is an object with `is_well`, `verdict` and
+a `members` list, which has more fields than the table; unknown values are null.
 
 Examples:
   seedlog status

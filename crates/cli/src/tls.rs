@@ -8,15 +8,15 @@ use std::path::PathBuf;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct Tls {
-    /// Use TLS, and trust servers whose certificates this CA has signed
+    /// Enable TLS, and trust server certificates signed by this CA
     #[arg(long, env = "SEEDLOG_TLS_CA", value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "TLS")]
     pub tls_ca: Option<PathBuf>,
 
-    /// The certificate of this client
+    /// Client certificate
     #[arg(long, env = "SEEDLOG_TLS_CERT", value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "TLS")]
     pub tls_cert: Option<PathBuf>,
 
-    /// The private key of this certificate
+    /// Private key for the client certificate
     #[arg(long, env = "SEEDLOG_TLS_KEY", value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "TLS")]
     pub tls_key: Option<PathBuf>,
 }

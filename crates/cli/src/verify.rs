@@ -17,15 +17,15 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit codes: 0 no damage, 1 damage was found, 2 not checked: DIR is no data directory, or a node uses it.
+Exit codes: 0 no damage, 1 damage found, 2 not checked (DIR is not a data directory, or is in use).
 
 Examples:
   seedlog node verify /var/lib/seedlog
   seedlog node verify ./copy --output json | jq .damage")]
 pub struct Verify {
-    /// The data directory of a node that is not running
+    /// Data directory of a stopped node
     pub dir: PathBuf,
-    /// The data directory of another node of the cluster: both logs must have the same entries; may be repeated
+    /// Also check that the log matches the one in another node's data directory; may be repeated
     #[arg(long, value_name = "DIR")]
     pub compare: Vec<PathBuf>,
 }

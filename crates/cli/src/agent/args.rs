@@ -7,9 +7,8 @@ use super::value::Kind;
 use clap::{Arg, ArgAction, Args, ValueHint};
 
 const AFTER_HELP: &str = "\
-The value of a setting comes from its flag, or else from its environment variable, or else from the file, or
-else it is the default. The keys of the file are the names of the flags. A size is a number of bytes or has a
-unit, such as 64MiB:
+Flags take precedence over environment variables, which take precedence over the configuration file. The keys in the
+file are the flag names. Sizes are in bytes unless they have a unit, such as 64MiB:
 
   data-dir: /var/lib/seedlog          # agent.yaml; in agent.toml: data-dir = \"/var/lib/seedlog\"
   bootstrap: true
@@ -24,9 +23,9 @@ Examples:
   # prints the settings and exits
   SEEDLOG_RPC_PORT=9000 seedlog agent --print-config
 
-SIGINT and SIGTERM stop the node after the requests in progress (exit code 0). Exit code 2 means that a
-setting is wrong. With --output json the command prints one line on stdout when it is ready: an object with
-rpc_addr, http_addr, data_dir, node_name, node_id, cluster_id and pid.";
+On SIGINT or SIGTERM the node finishes in-flight requests and exits with 0. It exits with 2 if a setting is invalid.
+With --output json it prints one line to stdout when it is ready: an object with rpc_addr, http_addr, data_dir,
+node_name, node_id, cluster_id and pid.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP, args = flags())]
@@ -39,7 +38,7 @@ pub struct Agent {
 /// One flag for each setting, and one for the file with further settings. The id of a flag is its name.
 pub fn flags() -> impl Iterator<Item = Arg> {
     let file = Arg::new("config-file").long("config-file").env("SEEDLOG_CONFIG_FILE").value_name("FILE");
-    let file = file.value_hint(ValueHint::FilePath).help("A file with settings: YAML (.yaml, .yml) or TOML (.toml)");
+    let file = file.value_hint(ValueHint::FilePath).help("Configuration file: YAML (.yaml, .yml) or TOML (.toml)");
     std::iter::once(file).chain(ALL.iter().map(flag))
 }
 

@@ -20,7 +20,7 @@ pub struct Declared {
 
 impl Declared {
     pub fn new<T: Value>(field: &str, heading: &'static str, doc: &str, default: Option<T>, is_same: bool) -> Declared {
-        let same = if is_same { ". Give all nodes the same value" } else { "" };
+        let same = if is_same { ". Use the same value on all nodes" } else { "" };
         let (meaning, rest) = doc.split_at(doc.find(" [default: ").unwrap_or(doc.len()));
         Declared {
             name: field.replace('_', "-"),

@@ -23,68 +23,67 @@ pub const SLOW_MS: u64 = 500;
 
 settings! {
     "The node and its cluster" {
-        /// The data directory, which is required; the node creates it if it does not exist
+        /// Data directory (required); created if it does not exist
         data_dir: Option<Set<PathBuf>>;
-        /// A name for this node; each node of a cluster needs its own [default: the name of the machine]
+        /// Name of this node, unique within the cluster [default: the host name]
         node_name: Set<String> = machine_name();
-        /// Start a new cluster with this node, unless the data directory already has a log; beyond loopback, use
-        /// bootstrap-expect
+        /// Start a new cluster with this node, unless the data directory already has a log; on a non-loopback address,
+        /// use bootstrap-expect
         bootstrap: Set<bool> = false;
         /// Names of the nodes that start a new cluster together; they wait until all of them are running
         bootstrap_expect: Option<Set<Names>>;
-        /// Gossip addresses of nodes of the cluster to join; the node tries them until one answers
+        /// Gossip addresses of nodes in the cluster to join; retried until one responds
         start_join_addrs: Option<Set<Vec<HostPort>>>;
-        /// Remove a voter that has not answered for this long, such as 30m or 7d, if the cluster has a majority without
-        /// it
+        /// Remove a voter that has been unreachable for this long, such as 30m or 7d, if the cluster has a quorum
+        /// without it
         dead_server_grace: Set<Age> = Age(defaults().dead_server_grace.as_millis() as u64), same;
-        /// On SIGTERM leave the cluster for good; otherwise the cluster expects the node to come back
+        /// Leave the cluster permanently on SIGTERM; otherwise the cluster expects the node to come back
         leave_on_terminate: Set<bool> = defaults().leave_on_stop;
-        /// Let the first write to an unknown topic create it, without retention
+        /// Create a topic automatically on the first write to it, with unlimited retention
         auto_create_topics: Set<bool> = defaults().auto_create_topics, same;
-        /// Partitions of a topic that a Kafka client creates without a number of partitions (Kafka's num.partitions)
+        /// Default partition count for topics created by Kafka clients (Kafka's num.partitions)
         kafka_partitions: Set<u32> = defaults().kafka_partitions, same;
-        /// Delete a consumer group and its offsets when it has had neither a member nor a commit for this long
+        /// Delete a consumer group and its offsets after this long with no members and no commits
         group_retention: Set<Age> = Age(defaults().group_retention.as_millis() as u64), same;
     }
     "Network" {
         /// Address to listen on for gossip (UDP); gRPC uses the same host
         bind_addr: Set<HostPort> = loopback(8401);
-        /// Name or address at which other nodes and clients reach this node [default: the host of bind-addr]
+        /// Host name or address advertised to other nodes and clients [default: the host of bind-addr]
         advertise_host: Option<Set<String>>;
-        /// IP address at which other nodes reach the gossip of this node [default: the address of advertise-host at the
-        /// start]
+        /// IP address advertised to other nodes for gossip [default: advertise-host, resolved at startup]
         advertise_ip: Option<Set<IpAddr>>;
-        /// Where clients outside the nodes' network reach them: one address, such as that of a load balancer; a
-        /// pattern, such as {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410
-        /// [default: none; for a single node in a container 127.0.0.1 and rpc-port]
+        /// Address advertised to external clients: a single address, such as a load balancer; a pattern, such as
+        /// {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410 [default: none; 127.0.0.1
+        /// and rpc-port for a single node in a container]
         advertise_client_addr: Option<Set<ClientAddrs>>, same;
-        /// Port for gRPC and Kafka's protocol, for clients and other nodes; 0 takes a free port
+        /// Port for gRPC and the Kafka protocol, used by clients and other nodes; 0 picks a free port
         rpc_port: Set<u16> = 8400;
-        /// Address to listen on for HTTP/JSON, health checks and metrics; `none` turns HTTP off
+        /// Address to listen on for HTTP/JSON, the web UI, health checks and metrics; `none` disables HTTP
         http_addr: Set<MaybeHostPort> = MaybeHostPort(Some(loopback(8080)));
-        /// Names by which clients reach HTTP, besides localhost and the advertised host; the node refuses other names
+        /// Host names allowed in HTTP requests, in addition to localhost and the advertised host
         http_hosts: Option<Set<HostNames>>;
     }
     "Security" {
-        /// Allow addresses beyond loopback without TLS: everyone who reaches a port can then read and write
+        /// Allow listening on non-loopback addresses without TLS: anyone who can reach a port can then read and write
         insecure: Set<bool> = false;
-        /// Certificate that the node shows to clients
+        /// Server certificate, presented to clients
         server_tls_cert_file: Option<Set<PathBuf>>;
-        /// Private key of this certificate
+        /// Private key for the server certificate
         server_tls_key_file: Option<Set<PathBuf>>;
-        /// Certificate authority of the clients
+        /// CA certificate for verifying clients
         server_tls_ca_file: Option<Set<PathBuf>>;
-        /// Access control: the model, in casbin's format
+        /// Access control model, in Casbin format
         acl_model_file: Option<Set<PathBuf>>;
-        /// Access control: the policy
+        /// Access control policy
         acl_policy_file: Option<Set<PathBuf>>;
-        /// Keys that encrypt gossip, one per line, also without TLS; all nodes need the same file
+        /// Gossip encryption keys, one per line; can be used without TLS. All nodes need the same file
         gossip_key_file: Option<Set<PathBuf>>;
-        /// Certificate that the node shows to other nodes [default: server-tls-cert-file]
+        /// Peer certificate, presented to other nodes [default: server-tls-cert-file]
         peer_tls_cert_file: Option<Set<PathBuf>>;
-        /// Private key of this certificate [default: server-tls-key-file]
+        /// Private key for the peer certificate [default: server-tls-key-file]
         peer_tls_key_file: Option<Set<PathBuf>>;
-        /// Certificate authority of the other nodes [default: server-tls-ca-file]
+        /// CA certificate for verifying other nodes [default: server-tls-ca-file]
         peer_tls_ca_file: Option<Set<PathBuf>>;
     }
     "Limits" {
@@ -92,29 +91,28 @@ settings! {
         record_bytes_max: Set<Size> = Size(defaults().limits.record_bytes_max as u64), same;
         /// Maximum size of an atomic batch of records, 1KiB to 6MiB
         batch_bytes_max: Set<Size> = Size(defaults().limits.batch_bytes_max as u64), same;
-        /// Memory of the node, at least 192MiB; its limits for requests and connections follow from it [default: the
-        /// limit of the container, or a quarter of the machine's memory]
+        /// Memory budget, at least 192MiB; request and connection limits are derived from it [default: the container's
+        /// limit, or a quarter of the machine's memory]
         memory: Set<Size> = Size(memory::available());
         /// Maximum size of a segment file, 4KiB to 4GiB, and at most a sixteenth of memory [default: 64MiB, or a
         /// sixteenth of memory if that is less]
         segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
-        /// Refuse new records when the disk has less free space than this; reads go on. At least 33.25MiB, or less with
-        /// little memory
+        /// Reject writes when free disk space falls below this; reads continue. At least 33.25MiB, or less on nodes
+        /// with little memory
         reserve_bytes: Set<Size> = Size(defaults().reserve_bytes);
-        /// How often the leader sends a heartbeat, 10 to 10000; after 4 to 8 missed ones the voters elect a new leader
+        /// Leader heartbeat interval, 10 to 10000; the voters elect a new leader after 4 to 8 missed heartbeats
         heartbeat_ms: Set<u64> = defaults().heartbeat.as_millis() as u64, same;
-        /// Bytes per second at which the node checks its log for damage, again and again; 0 turns the check off
+        /// Rate of the background check for damaged data, in bytes per second; 0 disables it
         scrub_rate: Set<Size> = Size(defaults().scrub_bytes_per_s);
     }
     "Traces" {
-        /// Send traces of calls to an OpenTelemetry collector, such as http://127.0.0.1:4317
+        /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317
         otlp_endpoint: Option<Set<Endpoint>>;
-        /// Share of calls that are traced if their client has no trace of its own
+        /// Fraction of requests to trace when the client sends no trace context
         trace_ratio: Set<Ratio> = Ratio::DEFAULT;
-        /// Also trace each call that takes at least this long
+        /// Also trace every request that takes at least this long
         trace_slow_ms: Set<u64> = SLOW_MS;
-        /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the
-        /// traces
+        /// Write metrics and all request traces to files in this directory; see `seedlog debug trace`
         debug_dir: Option<Set<PathBuf>>;
     }
 }

@@ -17,12 +17,11 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Traces")]
 pub struct Flags {
-    /// Send traces of calls to an OpenTelemetry collector, such as http://127.0.0.1:4317
+    /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<Endpoint>,
 
-    /// Write the metrics and the traces of all calls to files in this directory; `seedlog debug trace` prints the
-    /// traces
+    /// Write metrics and all request traces to files in this directory; see `seedlog debug trace`
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     debug_dir: Option<PathBuf>,
 }

@@ -18,18 +18,18 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first node at --addr that answers sends all topics, and stays in service meanwhile. The next backup
-to the same target copies only new records. If a backup is interrupted, run the command again: it goes on where it
-stopped, and the target keeps the backup before.
+Backs up all topics from the first node at --addr that responds. The node continues to serve requests. Backups are
+incremental: the next backup to the same target copies only new records. If a backup is interrupted, the previous
+one stays intact; run the command again to resume.
 
-For a bucket, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and for another provider than AWS also
-AWS_ENDPOINT. docs/backup.md has more.
+For a bucket, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. For providers other than AWS, also set
+AWS_ENDPOINT. See docs/backup.md for details.
 
 Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
   seedlog backup create s3://my-bucket/seedlog --output json | jq .new_records")]
 pub struct Backup {
-    /// A directory whose parent exists, or a folder of an S3-compatible bucket: s3://BUCKET/FOLDER
+    /// A directory whose parent exists, or a folder in an S3-compatible bucket: s3://BUCKET/FOLDER
     pub target: String,
 
     #[command(flatten)]

@@ -17,25 +17,24 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command writes the data directory of a new node, which is the only voter of a new cluster. Records keep their
-offsets, times and producers. Start a node with this data directory, then let other nodes with empty directories
-join it. Nodes of the old cluster cannot join.
+Creates the data directory of a new single-node cluster. Records keep their offsets, timestamps and producers. Start
+a node on this directory, then join other nodes with empty data directories. Nodes of the old cluster cannot join.
 
-The --until flags undo a mistake: all topics are restored as they were at that moment. To undo a trim, give the
-offset at which the partition ended at that time. An offset inside a batch is refused.
+Use the --until flags for point-in-time recovery: all topics are restored to their state at that point. To undo a
+trim, give the partition's end offset at the time of the trim. The offset must be on a batch boundary.
 
 Examples:
   seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
   seedlog backup restore /mnt/backup/seedlog ./before --until-offset 51200 -t orders -p 2
   seedlog backup restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
 pub struct Restore {
-    /// The target of `seedlog backup create`
+    /// Backup location, as given to `seedlog backup create`
     pub target: String,
 
-    /// The new data directory; it must be missing or empty
+    /// The new data directory; must be empty or not exist yet
     pub data_dir: PathBuf,
 
-    /// End all topics at the moment when one partition reached this offset
+    /// Restore all topics to the point when one partition reached this offset
     #[arg(long, value_name = "N", conflicts_with = "until_time")]
     pub until_offset: Option<u64>,
 
@@ -51,19 +50,19 @@ pub struct Restore {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until_time: Option<Moment>,
 
-    /// End all topics just before the last deletion of this topic
+    /// Restore all topics to the point just before this topic was last deleted
     #[arg(long, value_name = "NAME", conflicts_with_all = ["until_offset", "until_time"])]
     pub until_deletion: Option<String>,
 
-    /// Restore also if records that the cluster had at the chosen moment are then missing
+    /// Restore even if records that existed at the chosen point would be missing
     #[arg(long)]
     pub partial: bool,
 
-    /// Remove the limits of size and age from all topics, so that the new cluster deletes no restored record
+    /// Remove the retention limits from all topics, so that the new cluster does not delete restored records
     #[arg(long)]
     pub without_retention: bool,
 
-    /// The name that the node will have, as for `seedlog agent` [default: the name of this machine]
+    /// Name of the new node, as for `seedlog agent` [default: the host name]
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
 }

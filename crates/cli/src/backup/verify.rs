@@ -10,14 +10,14 @@ use std::ops::Range;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command reads the last finished backup and checks every byte. The first damage is an error that names the file.
-The command lists the records that the backup has of each topic, also trimmed ones and those of deleted topics.
+Checks every byte of the latest complete backup, and fails with the name of the first damaged file. Lists the
+offsets that the backup contains for each topic, including trimmed records and deleted topics.
 
 Examples:
   seedlog backup verify /mnt/backup/seedlog
   seedlog backup verify s3://my-bucket/seedlog --output json | jq .taken_ms")]
 pub struct VerifyBackup {
-    /// The target of `seedlog backup create`
+    /// Backup location, as given to `seedlog backup create`
     pub target: String,
 }
 

@@ -21,18 +21,20 @@ const DURATION_MAX_S: f64 = 24.0 * 3600.0;
 #[command(after_help = "\
 Modes:
   callers   --in-flight tasks share a client, and each waits for its record before it sends the next one
-  producer  one task sends records without waiting; up to --in-flight records have no answer yet
+  producer  one task sends records without waiting; up to --in-flight records are unacknowledged
   unary     one request per record; --in-flight tasks share one connection
-  stream    one produce stream with one record per request; up to --in-flight requests wait for their answers
+  stream    one produce stream with one record per request; up to --in-flight requests are outstanding
   batch     like stream, with an atomic batch of --batch records per request
-  consume   --in-flight consume streams on one connection; each reads the topic again and again, and --batch
+  consume   --in-flight consume streams on one connection; each reads the topic in a loop, and --batch
             records count as one call. A topic with fewer than 100000 records is filled first
 
-The first two are the client library as applications use it: it puts waiting records into common requests, and
-chooses their partitions. The other modes take one partition after the other.
-A latency is the time from a call to its answer. The answer to a produce comes after the sync to disk. Each
-answer triggers the next call (a closed loop), so a slow node gets fewer calls.
-With --addr the command appends records to the topic in that cluster and does not delete them.
+The first two modes use the client library as an application would: it batches pending records and chooses their
+partitions. The other modes use the partitions round-robin.
+
+Latency is measured from request to response. A produce is acknowledged only after it is synced to disk. Each
+response triggers the next request (closed loop), so a slow node receives fewer requests.
+
+With --addr, the benchmark's records remain in that cluster's topic afterwards.
 
 Examples:
   seedlog bench                                       a produce stream into a temporary node
@@ -55,11 +57,11 @@ pub struct Bench {
     #[arg(long, value_name = "DIR", conflicts_with = "addr")]
     pub data_dir: Option<PathBuf>,
 
-    /// The topic to use; the command creates a missing one
+    /// Topic to use; created if it does not exist
     #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = crate::topic::name)]
     pub topic: String,
 
-    /// The number of partitions for a new topic; an existing topic must have so many
+    /// Partition count for a new topic; an existing topic must match it
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub partitions: Option<u32>,
 
@@ -79,7 +81,7 @@ pub struct Bench {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=BATCH_MAX))]
     pub batch: Option<u32>,
 
-    /// Make calls for at most this many records a second [default: as many as the node takes]
+    /// Limit the rate to this many records per second [default: unlimited]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub rate: Option<u32>,
 
@@ -91,7 +93,7 @@ pub struct Bench {
     #[arg(long, value_name = "N", conflicts_with = "duration", value_parser = clap::value_parser!(u64).range(1..))]
     pub count: Option<u64>,
 
-    /// How long to make the same calls before the measurement
+    /// How long to warm up before measuring
     #[arg(long, value_name = "SECS", default_value = "1", value_parser = seconds)]
     pub warm_up: Duration,
 }

@@ -26,31 +26,31 @@ p, root, *, admin
 
 #[derive(Debug, Default, Args)]
 #[command(after_help = "\
-Creates these files; a key is readable only by its owner:
+Creates these files; keys are readable only by their owner:
   ca.pem, ca-key.pem                       the certificate authority (CA); keep its key off the nodes
   server.pem, server-key.pem               for the nodes
-  root-client.pem, root-client-key.pem     for a client that may do everything
-  nobody-client.pem, nobody-client-key.pem for a client that may do nothing
-  gossip.key                               encrypts gossip; all nodes need the same
-  model.conf, policy.csv                   the access control list, in casbin's format
+  root-client.pem, root-client-key.pem     for a client with full access
+  nobody-client.pem, nobody-client-key.pem for a client with no permissions
+  gossip.key                               the gossip key, shared by all nodes
+  model.conf, policy.csv                   the access control list, in Casbin format
 
 Examples:
   seedlog certs init certs                                     for nodes on this machine
   seedlog certs init certs --host '*.seedlog.default.svc.cluster.local'")]
 pub struct Init {
-    /// The directory for the files; the command creates it if it does not exist
+    /// Output directory; created if it does not exist
     pub dir: PathBuf,
 
-    /// Further names and IP addresses of the nodes, besides localhost, 127.0.0.1 and ::1
+    /// Host names and IP addresses of the nodes, in addition to localhost, 127.0.0.1 and ::1
     #[arg(long, value_delimiter = ',', value_name = "HOST,..")]
     pub host: Vec<Host>,
 
-    /// How long the certificates are valid; the authority is valid for 10 years [default: 365d]
+    /// Validity period of the certificates; the CA is valid for 10 years [default: 365d]
     #[arg(long, value_name = "DURATION")]
     pub valid_for: Option<Age>,
 
-    /// Replace the authority and its three certificates, which keep their names. Other certificates of the old
-    /// authority are then worthless. The gossip key, the model and the policy stay
+    /// Replace the CA and reissue its three certificates with the same names. Other certificates signed by the old CA
+    /// stop working. The gossip key, model and policy are kept
     #[arg(long)]
     pub force: bool,
 }

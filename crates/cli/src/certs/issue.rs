@@ -11,8 +11,8 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The certificate is for a server if it has a --host, and for a client otherwise. The access control list knows
-a caller by its SPIFFE ID, or else by its common name (CN).
+Issues a server certificate if --host is given, and a client certificate otherwise. The access control list
+identifies a caller by its SPIFFE ID if it has one, and otherwise by its common name (CN).
 
 Examples:
   seedlog certs issue certs node-2 --host node-2.example.org,10.0.0.2
@@ -20,13 +20,13 @@ Examples:
   seedlog certs issue certs web                                              the CN is `web`
   seedlog certs issue certs web --spiffe-id spiffe://example.org/web")]
 pub struct Issue {
-    /// The directory of the authority (ca.pem, ca-key.pem); the new files go there too
+    /// CA directory (ca.pem, ca-key.pem); the new files are also written there
     pub dir: PathBuf,
 
-    /// The files are NAME.pem and NAME-key.pem
+    /// Base name of the new files, NAME.pem and NAME-key.pem
     pub name: String,
 
-    /// Names and IP addresses of the server; *.example.org covers all names with one label more
+    /// Host names and IP addresses of the server; the wildcard in *.example.org matches a single label
     #[arg(long, value_delimiter = ',', value_name = "HOST,..")]
     pub host: Vec<Host>,
 
@@ -42,7 +42,7 @@ pub struct Issue {
     #[arg(long, value_name = "DURATION")]
     pub valid_for: Option<Age>,
 
-    /// Renew an existing certificate. It keeps its hosts, names and duration, unless a flag gives others
+    /// Renew an existing certificate, keeping its hosts, names and validity period unless other flags override them
     #[arg(long)]
     pub force: bool,
 }

@@ -29,9 +29,9 @@ pub struct Certs {
 enum Command {
     /// Create a certificate authority, certificates, a gossip key and an access control list
     Init(init::Init),
-    /// Create a certificate for a server or a client, signed by the authority in a directory
+    /// Issue a server or client certificate, signed by the CA in a directory
     Issue(issue::Issue),
-    /// Print the subject, the issuer and the expiry date of certificates
+    /// Show the subject, issuer and expiry date of certificates
     Show(show::Show),
 }
 

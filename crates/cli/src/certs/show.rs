@@ -20,7 +20,7 @@ Examples:
   seedlog certs show certs/server.pem
   seedlog certs show certs/*.pem --output json | jq '.[] | select(.expired)'")]
 pub struct Show {
-    /// Files with certificates (PEM); keys in them are skipped
+    /// PEM certificate files; private keys are skipped
     #[arg(required = true)]
     pub files: Vec<PathBuf>,
 }

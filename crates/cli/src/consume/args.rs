@@ -11,41 +11,41 @@ use seedlog_client::{DEFAULT_TOPIC, Strategy};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Without --partition the command reads all partitions of the topic. The records of a partition come in their order,
-and there is no order between partitions. --from applies to each partition, -n and --max-bytes to all together.
+Reads all partitions of the topic unless --partition is given. Records are ordered within a partition, but not
+across partitions. --from applies to each partition; -n and --max-bytes apply to the total.
 
---from with a time starts at the first record that was appended at this time or later. The time is in RFC 3339
-(2026-11-24T10:00:00Z), in seconds since 1970 (@1764000000) or relative to now (-1h).
+With a time, --from starts at the first record appended at or after that time. Give the time in RFC 3339 format
+(2026-11-24T10:00:00Z), as a Unix timestamp (@1764000000) or relative to now (-1h).
 
-Without --follow the command reads one partition after the other, up to its end at the start of the command. If a
-node stops, the command continues with another node at the next record. If the log deletes records before the command
-has read them, the command fails; with --group, or at the beginning of a partition with --from earliest, it warns and
-goes on.
+Without --follow, partitions are read one at a time, up to the end offsets they had when the command started. If a
+node goes down, the command fails over to another node and continues with the next record. It fails if records are
+deleted before it has read them; with --group, or at the start of a partition with --from earliest, it warns and
+continues instead.
 
-With --group the command shares the partitions with the other members of the group, and goes on where the group has
-stopped; --from applies only while the group has no offset in the topic. It commits what it has written out,
-once a second and at its end. Without --follow it ends at the end of its partitions. `seedlog group` shows and moves
-the offsets.
+With --group, the command shares the partitions with the other group members and resumes from the committed offsets;
+--from applies only if the group has no committed offset for the topic. The offsets of printed records are committed
+once a second and on exit. Without --follow, it exits at the end of its assigned partitions. Use `seedlog group` to
+show or reset the offsets.
 
-With --json each line is an object with partition, offset, value_text, term, append_time_ms and timestamp_ms, and with
-key_text, headers and type if the record has them. Bytes that are not text are in base64, in the fields value and key
-instead. A tombstone has null in the field value. `seedlog produce --json` reads these lines.
+With --json, each line is an object with partition, offset, value_text, term, append_time_ms and timestamp_ms, plus
+key_text, headers and type if present. Binary data is base64-encoded in the value and key fields instead. For a
+tombstone, value is null. `seedlog produce --json` accepts the same format.
 
---format has kcat's letters: %p partition, %o offset, %T time in milliseconds, %k key, %s value, %K and %S their
-sizes, %h headers, %% a percent sign, \\n a newline, \\t a tab.
+--format uses kcat's tokens: %p partition, %o offset, %T timestamp in milliseconds, %k key, %s value, %K and %S
+their sizes, %h headers, %% percent sign, \\n newline, \\t tab.
 
 Examples:
   seedlog consume --from 10 -n 5
   seedlog consume --from -10                           the last ten records
   seedlog consume -t orders --follow                   all partitions, and then new records
-  seedlog consume -t orders --group workers --follow   a share of the partitions
+  seedlog consume -t orders --group workers --follow   as a member of a consumer group
   seedlog consume -t orders -p 2 --from 100
   seedlog consume -t orders --format '%p %o %T %k %s\\n'
   seedlog consume --follow --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400
   seedlog consume --from -1h --follow                  the last hour, and then new records
   seedlog consume --from 2026-11-24T10:00:00Z --json | jq -r .value_text")]
 pub struct Consume {
-    /// The topic
+    /// Topic to consume from
     #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::topic::name)]
     pub topic: String,
 
@@ -58,11 +58,11 @@ pub struct Consume {
     #[arg(conflicts_with = "partition")]
     pub group: Option<String>,
 
-    /// How the group shares partitions: range, roundrobin or cooperative-sticky [default: range,roundrobin]
+    /// Partition assignment strategy: range, roundrobin or cooperative-sticky [default: range,roundrobin]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "group", value_parser = strategy)]
     pub strategy: Vec<Strategy>,
 
-    /// The group goes on without this member after so long without a heartbeat [default: 10s]
+    /// Remove this member from the group after this long without a heartbeat [default: 10s]
     #[arg(long, value_name = "TIME", requires = "group")]
     pub session_timeout: Option<Age>,
 
@@ -89,7 +89,7 @@ pub struct Consume {
     #[arg(long)]
     pub json: bool,
 
-    /// Print the values as they are, without a newline after each
+    /// Print raw values, without a newline after each
     #[arg(long, conflicts_with = "json")]
     pub raw: bool,
 
@@ -101,7 +101,7 @@ pub struct Consume {
     #[arg(long, short)]
     pub follow: bool,
 
-    /// End at the topic's end; this is the default
+    /// Exit at the end of the topic; this is the default
     #[arg(long, short, conflicts_with = "follow")]
     pub exit_on_end: bool,
 

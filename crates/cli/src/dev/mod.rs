@@ -36,15 +36,16 @@ const READY_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-SIGINT (Ctrl-C) and SIGTERM stop the nodes after the requests in progress. The command is quiet while all is well;
---log info shows what the nodes do.
+On SIGINT (Ctrl-C) or SIGTERM the nodes finish in-flight requests and shut down. Only warnings and errors are logged
+by default; use --log info for more.
 
-With --nodes 3 or 5 each node is a process (node-1, node-2, ...) with its own directory below --data-dir. From
-one node to the next the gRPC port and the HTTP port grow by 10. The gossip port is the gRPC port + 1. If
-you kill or stop a node, the other nodes go on. If a node fails by itself, all nodes stop.
+With --nodes 3 or 5, each node (node-1, node-2, ...) is a separate process with its own directory under --data-dir.
+The gRPC and HTTP ports increase by 10 from one node to the next, and the gossip port is the gRPC port + 1. If you
+kill or stop a node, the others keep running. If a node exits with an error, all nodes stop.
 
-With --output json the command prints one line on stdout when it is ready: an object with rpc_addr, http_addr,
-data_dir and pid, or for a cluster with nodes (a list of such objects, with names), leader, data_dir and pid.
+With --output json the command prints one line to stdout when it is ready. For a single node, this is an object with
+rpc_addr, http_addr, data_dir and pid. For a cluster, it has nodes (a list of such objects, each with a name),
+leader, data_dir and pid.
 
 Examples:
   seedlog dev                                 in a temporary directory
@@ -54,7 +55,7 @@ Examples:
   seedlog dev --debug-dir debug               writes metrics and traces to files, see `seedlog debug trace`
   seedlog dev --rpc-port 0 --http-addr 127.0.0.1:0 --output json     on free ports")]
 pub struct Dev {
-    /// The data directory [default: a temporary directory, deleted at the end]
+    /// The data directory [default: a temporary directory, deleted on exit]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 
@@ -67,11 +68,11 @@ pub struct Dev {
     #[arg(long, conflicts_with = "data_dir")]
     pub keep: bool,
 
-    /// Port on 127.0.0.1 for gRPC and Kafka's protocol; 0 takes a free port
+    /// Port on 127.0.0.1 for gRPC and the Kafka protocol; 0 picks a free port
     #[arg(long, default_value_t = RPC_PORT, value_name = "PORT")]
     pub rpc_port: u16,
 
-    /// Address for HTTP; port 0 takes a free port
+    /// Address for HTTP and the web UI; port 0 picks a free port
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "HOST:PORT")]
     pub http_addr: HostPort,
 
@@ -79,7 +80,7 @@ pub struct Dev {
     #[arg(long)]
     pub tls: bool,
 
-    /// Allow an --http-addr beyond loopback without TLS: everyone who reaches it can then read and write
+    /// Allow a non-loopback --http-addr without TLS: anyone who can reach it can then read and write
     #[arg(long)]
     pub insecure: bool,
 

@@ -24,16 +24,16 @@ use serde_json::{Value, json};
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
-The command asks the node at --addr for the nodes of its cluster, and each node what is wrong with itself,
-its files and its machine. Then it compares the nodes, and tries the addresses that they tell Kafka's clients:
-run it where a client fails, with the address of this client. For each finding it prints how sure it is
-(certain, likely, possible), what is wrong, and what to do.
+Discovers the cluster through the node at --addr, and has each node check its own state, files and machine. It then
+compares the nodes and tests the addresses that they advertise to Kafka clients. To troubleshoot a client, run it on
+the client's machine with the client's bootstrap address. Each finding has a confidence level (certain, likely,
+possible), a description and a suggested fix.
 
-With --config-file, or with other flags of `seedlog agent`, the command checks this configuration and this
-machine instead. No node needs to run, and the command changes nothing. Run it as the user of the node.
-It reads no records: `seedlog node verify` does.
+With --config-file or any other `seedlog agent` flag, it checks that configuration and this machine instead. This
+needs no running node and changes nothing. Run it as the user that runs the node. It does not check records; use
+`seedlog node verify` for that.
 
-Exit code 0: nothing was found. Exit code 1: there are findings, or the command has failed.
+Exits with 0 if there are no findings, and with 1 if there are findings or the command fails.
 
 Examples:
   seedlog doctor

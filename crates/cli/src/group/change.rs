@@ -17,11 +17,11 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command changes the committed offsets: all or none. Stop the members first. It prints the old offsets, so that
-you can go back. With --topic it also creates a group.
+Resets the group's committed offsets atomically. Stop all consumers in the group first. The old offsets are printed
+so that you can undo the change. With --topic, the group is created if it does not exist.
 
-A time means the first record that was appended at this time or later. The time is in RFC 3339
-(2026-11-24T10:00:00Z), in seconds since 1970 (@1764000000) or relative to now (-1h).
+A time selects the first record appended at or after that time. Give the time in RFC 3339 format
+(2026-11-24T10:00:00Z), as a Unix timestamp (@1764000000) or relative to now (-1h).
 
 Examples:
   seedlog group seek workers --to start                   reads everything again
@@ -29,15 +29,15 @@ Examples:
   seedlog group seek workers --to 1042 -t orders -p 3     skips the records before 1042
   seedlog group seek audit --to end -t orders             a new group, for new records only")]
 pub struct Seek {
-    /// The group
+    /// Consumer group name
     #[arg(value_parser = super::name)]
     name: String,
 
-    /// Where the group goes on: `start`, `end`, an offset, `-N` for the last N records, or a time
-    #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
+    /// Position to reset to: `start`, `end`, an offset, `-N` for the last N records, or a time
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: StartAt,
 
-    /// Only this topic [default: all for which the group has an offset]
+    /// Only this topic [default: all topics with committed offsets]
     #[arg(long, short, value_name = "NAME", value_parser = crate::topic::name)]
     topic: Option<String>,
 
@@ -51,13 +51,14 @@ pub struct Seek {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The records stay. A later member with this group's name begins a new group. The command asks; a script needs --yes.
+No records are deleted. A consumer that later uses the same group name starts a new group. Asks for confirmation;
+use --yes in scripts.
 
 Examples:
   seedlog group delete workers
   seedlog group delete workers -t orders --yes")]
 pub struct Delete {
-    /// The group
+    /// Consumer group name
     #[arg(value_parser = super::name)]
     name: String,
 
@@ -65,7 +66,7 @@ pub struct Delete {
     #[arg(long, short, value_name = "NAME", value_parser = crate::topic::name)]
     topic: Option<String>,
 
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 

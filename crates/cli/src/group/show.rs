@@ -9,7 +9,8 @@ use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
-The list has the groups that you may use. LAG is the number of records from the committed offsets on.
+Lists the groups that you have access to. LAG is the number of records between the committed offsets and the end
+offsets.
 
 Examples:
   seedlog group list
@@ -17,14 +18,14 @@ Examples:
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-OFFSET is the committed offset: that of the next record to read. END is the offset that the next appended record gets.
-The generation counts the rebalances.
+OFFSET is the committed offset, which is the next record to read. END is the end offset, which the next appended
+record will get. The generation increases with each rebalance.
 
 Examples:
   seedlog group describe workers
   seedlog group describe workers --output json | jq .lag")]
 pub struct Describe {
-    /// The group
+    /// Consumer group name
     #[arg(value_parser = super::name)]
     name: String,
 

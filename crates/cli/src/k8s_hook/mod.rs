@@ -26,7 +26,7 @@ const READ_TIME_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The chart deploy/metacontroller runs this command. Metacontroller's DecoratorController sends it each StatefulSet that
-has the annotation seedlog/service-per-pod, and creates, changes and deletes the services that the answer lists. The
+has the annotation seedlog/service-per-pod, and creates, changes and deletes the services in the response. The
 annotation is a service as JSON, in which {pod} stands for the name of a pod.
 
   POST /sync      the services of all pods

@@ -23,12 +23,12 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 /// How lines on stderr look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum LogFormat {
-    /// JSON for `agent`, `mirror` and `k8s-hook` if stderr is no terminal, else text
+    /// JSON for `agent`, `mirror` and `k8s-hook` if stderr is not a terminal, otherwise text
     #[default]
     Auto,
-    /// For people
+    /// Human-readable text
     Text,
-    /// One JSON object a line
+    /// One JSON object per line
     Json,
 }
 

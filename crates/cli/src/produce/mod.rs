@@ -39,26 +39,24 @@ const BUFFER_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each line is a record, without its newline. The last line needs no newline. An empty file has no records.
-At the end the command prints the offsets of the acknowledged records, such as 0..3 for three records.
-Acknowledged records are synced to the disks of a majority of the voters.
+Each line becomes one record, without its newline. The final newline is optional, and an empty file produces no
+records. When it finishes, the command prints the offsets of the acknowledged records, such as 0..3 for three
+records. Acknowledged records have been synced to disk on a majority of the voters.
 
-If a node fails, the command sends the unanswered lines again, to the new leader. Each line is appended
-once.
+If a node fails, unacknowledged lines are resent to the new leader. Retries never create duplicates.
 
-A record with a key goes to the partition of this key. Records without a key go to one partition after the other, a
-batch at a time. To keep the order of a file, name one with --partition.
-The field `partition` of a line in JSON has no effect.
+Records with a key are partitioned by key. Records without a key are distributed round-robin, one batch at a time.
+To preserve the order of a file, use --partition. The `partition` field in JSON input is ignored.
 
-Exit code 3 means that some records were sent but not answered. With --resume you can run the same command again
-after any failure, and after the file has grown: it appends only the missing lines. It keeps its state in
-FILE.seedlog, and refuses a file whose sent lines have changed. With --resume, the last line needs its newline, too.
+Exit code 3 means that some records were sent but got no response. With --resume you can rerun the same command
+after any failure, or after the file has grown, and only the missing lines are appended. It keeps its state in
+FILE.seedlog, and fails if lines that were already sent have changed. With --resume, the final newline is required.
 
 Examples:
   seedlog produce access.log
   seedlog produce -m hello -m 'a second record'
   seedlog produce -t orders -k customer-7 -m paid      the key chooses the partition
-  seedlog produce --key-delimiter : users              from the line `ada:42`, the record 42 with the key ada
+  seedlog produce --key-delimiter : users              the line `ada:42` becomes key ada, value 42
   seedlog produce --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400 access.log
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
@@ -69,11 +67,11 @@ pub struct Produce {
     #[arg(default_value = "-", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
 
-    /// The topic; a first write creates it with one partition, if the cluster allows that
+    /// Topic to produce to; created with one partition on the first write, if the cluster allows it
     #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::topic::name)]
     pub topic: String,
 
-    /// The partition of every record [default: see below]
+    /// Send all records to this partition [default: see below]
     #[arg(long, short, value_name = "N")]
     pub partition: Option<u32>,
 
@@ -86,28 +84,27 @@ pub struct Produce {
     #[arg(long, short = 'z', default_value_t, value_name = "CODEC")]
     pub compression: seedlog_client::Compression,
 
-    /// The key of every record
+    /// Key for all records
     #[arg(short, long, value_name = "KEY")]
     pub key: Option<String>,
 
-    /// Each line has its own key before the first occurrence of this text; \t is a tab
+    /// Split each line into key and value at the first occurrence of this delimiter; \t is a tab
     #[arg(short = 'K', long, value_name = "TEXT", conflicts_with_all = ["json", "whole"])]
     pub key_delimiter: Option<String>,
 
-    /// A header of every record; may be repeated
+    /// Header to add to all records; may be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
     pub headers: Vec<String>,
 
-    /// Each line is a record in JSON, as `consume --json` prints it
+    /// Parse each line as a JSON record, in the format of `consume --json`
     #[arg(long)]
     pub json: bool,
 
-    /// The whole input is one record, including newlines
+    /// Send the whole input as one record, including newlines
     #[arg(long, conflicts_with = "json")]
     pub whole: bool,
 
-    /// Skip lines that cannot be records, for example because they are too long. At the end the command fails if it has
-    /// skipped any
+    /// Skip invalid lines, such as those that are too long. The command still exits with an error if any were skipped
     #[arg(long, conflicts_with = "whole")]
     pub continue_on_error: bool,
 
@@ -115,11 +112,11 @@ pub struct Produce {
     #[arg(long, conflicts_with_all = ["messages", "whole", "continue_on_error"])]
     pub resume: bool,
 
-    /// Go on although FILE.seedlog was copied, for example from another machine. No other copy may be used again
+    /// Resume even though FILE.seedlog was copied, for example from another machine. Never use the other copies again
     #[arg(long, requires = "resume")]
     pub accept_copy: bool,
 
-    /// Append only if the first record gets this offset and the other records the next offsets
+    /// Append only if the records get consecutive offsets starting at this one
     #[arg(long, value_name = "N", help_heading = "Conditions")]
     pub expect_offset: Option<u64>,
 

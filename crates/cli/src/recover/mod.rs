@@ -1,4 +1,4 @@
-//! `seedlog cluster recover`: founds a new cluster from the data of the last node, after a majority was lost for good.
+//! `seedlog cluster recover`: creates a new cluster from a surviving node after a permanent loss of quorum.
 
 mod survivor;
 
@@ -18,29 +18,29 @@ use survivor::Survivor;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-While a majority of the voters can come back, do not use this command: start them instead, and nothing is lost.
+Do not use this command if a majority of the voters can be brought back: restart them instead, and no data is lost.
 
-Records that the lost nodes acknowledged and this node never received are lost. The command first says which
-ones these can be, and asks. It copies the data to NEW_DIR and changes nothing in the old directory. The new
-cluster has a new id, so that nodes of the old cluster cannot join it.
+Records that were acknowledged but never replicated to this node are lost. The command first reports which records
+may be affected, and asks for confirmation. It copies the data to NEW_DIR and leaves the old directory unchanged.
+The new cluster gets a new id, so nodes of the old cluster cannot join it.
 
-If several nodes are left, recover from the newest log, and only from this one. Compare them with
-`seedlog node verify DIR --compare OTHER_DIR`.
+If several nodes survive, recover only from the one with the most recent log. Compare them with `seedlog node verify
+DIR --compare OTHER_DIR`.
 
 Examples:
   seedlog cluster recover --from /var/lib/seedlog /var/lib/seedlog.new
   mv /var/lib/seedlog /var/lib/seedlog.old
   mv /var/lib/seedlog.new /var/lib/seedlog")]
 pub struct Recover {
-    /// The data directory of the stopped node that is left
+    /// Data directory of the surviving node, which must be stopped
     #[arg(long, value_name = "OLD_DIR")]
     pub from: PathBuf,
 
-    /// The data directory of the new cluster's first node; it must be missing or empty
+    /// The data directory of the new cluster's first node; must be empty or not exist yet
     #[arg(value_name = "NEW_DIR")]
     pub to: PathBuf,
 
-    /// Do not ask for a confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
 }

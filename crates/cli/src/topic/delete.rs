@@ -11,42 +11,41 @@ use serde_json::json;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The record at OFFSET becomes the first record of the partition. With the partition's end as OFFSET, all its records
-are deleted, and the next record still gets the next offset. Only a backup brings records back. The disk space of
-the oldest segment is freed when no topic has records in it. The command says what it deletes, and asks; a script
-needs --yes.
+The record at OFFSET becomes the first record of the partition. If OFFSET is the end offset, all records are
+deleted, and new records continue from that offset. Deleted records can only be restored from a backup. The oldest
+segment's disk space is reclaimed once no topic has records in it. Asks for confirmation; use --yes in scripts.
 
 Examples:
   seedlog topic trim default 1000                         deletes offsets 0 to 999
-  seedlog topic trim orders 1000 -p 2 --yes               in partition 2; does not ask
+  seedlog topic trim orders 1000 -p 2 --yes               in partition 2, without confirmation
   seedlog topic trim default 1000 --yes --output json | jq .first_offset")]
 pub struct Trim {
-    /// The partition; needed if the topic has several
+    /// Partition to trim; required if the topic has more than one
     #[arg(long, short, value_name = "N")]
     partition: Option<u32>,
 
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 
     #[command(flatten)]
     topic: Named,
 
-    /// The first record to keep
+    /// Offset of the first record to keep
     #[arg(help_heading = None)]
     offset: u64,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command says what it deletes, and asks; a script needs --yes. Running producers and readers of the topic end
-with an error. A later write may create a new topic with the same name. The topic `default` cannot be deleted.
+Asks for confirmation; use --yes in scripts. Active producers and consumers of the topic fail with an error. A later
+write may create a new topic with the same name. The `default` topic cannot be deleted.
 
 Examples:
   seedlog topic delete orders
   seedlog topic delete orders --yes")]
 pub struct Delete {
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 

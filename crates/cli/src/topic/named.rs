@@ -7,7 +7,7 @@ use seedlog_client::{ApiError, Client, DescribeTopicResponse, Partition, Topic, 
 
 #[derive(Debug, Args)]
 pub struct Named {
-    /// The topic
+    /// Topic name
     #[arg(value_parser = name)]
     pub name: String,
 

@@ -15,8 +15,8 @@ use std::str::FromStr;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A name has 1 to 249 of the characters a-z, A-Z, 0-9, `.`, `_` and `-`. Without options, the topic has one partition
-and keeps all records, as does a topic that a first write creates. Records have an order only within a partition.
+A topic name is 1 to 249 characters from a-z, A-Z, 0-9, `.`, `_` and `-`. By default a topic has one partition and
+unlimited retention, like an auto-created topic. Records are ordered only within a partition.
 
 Examples:
   seedlog topic create events
@@ -31,20 +31,21 @@ pub struct Create {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A setting that is not given stays as it is, and `none` removes a limit. Records may stay a little longer than the age
-limit says, but are never deleted earlier. The size limit deletes nothing in the newest segment (64MiB by default),
-and keeps at least half of the size.
-The command asks before it sets a limit that deletes records at once; a script needs --yes for such a limit.
+Settings that you omit are unchanged, and `none` removes a limit. Records may be retained slightly longer than
+--max-age, but never expire earlier. --max-bytes never deletes from the active segment (64MiB by default), and
+retains at least half of the given size.
 
-With more partitions, new records of a key may go to another partition than its older records.
+Asks for confirmation if a new limit would delete records immediately; use --yes in scripts.
+
+After you add partitions, a key may map to a different partition than before.
 
 Examples:
   seedlog topic set orders --max-age 36h --max-bytes 10GiB
-  seedlog topic set orders --max-age none          keeps the limit of the size
+  seedlog topic set orders --max-age none          keeps the size limit
   seedlog topic set orders --none                  keeps all records
   seedlog topic set orders --partitions 6
   seedlog topic set orders --config max.message.bytes=2000000
-  seedlog topic set orders --writable              after the source of its mirror was lost")]
+  seedlog topic set orders --writable              fails over to a mirrored topic")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
     .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "config", "none", "writable"]))]
 pub struct Set {
@@ -59,7 +60,7 @@ pub struct Set {
     #[arg(long)]
     writable: bool,
 
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 
@@ -69,38 +70,38 @@ pub struct Set {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Fencing stops a producer that was replaced but still runs. Give the new producer a higher token, and set this
-token here: the topic then refuses the records of the old producer.
+Fencing locks out a producer that has been replaced but is still running. Give the new producer a higher token and
+set that token here: the topic then rejects writes from the old producer.
 
 Examples:
-  seedlog topic fence default 7                           refuses `produce --fencing-token 6` from now on
-  seedlog topic fence default 7 --required                also refuses `produce` without a token
-  seedlog topic fence default 7 --required=false          no longer does
+  seedlog topic fence default 7                           rejects `produce --fencing-token 6` from now on
+  seedlog topic fence default 7 --required                also rejects `produce` without a token
+  seedlog topic fence default 7 --required=false          makes the token optional again
   seedlog produce --fencing-token 7 events")]
 pub struct Fence {
-    /// Also refuse records without a token [default: as it is]
+    /// Also reject records without a token [default: unchanged]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
     required: Option<bool>,
 
     #[command(flatten)]
     topic: Named,
 
-    /// Refuse tokens below this one; the topic's token can only grow
+    /// Reject tokens below this one; a topic's token can only increase
     #[arg(help_heading = None)]
     token: u64,
 }
 
 #[derive(Debug, Args)]
 struct Settings {
-    /// The number of partitions; it can grow later, but never shrink
+    /// Number of partitions; can be increased later, but never decreased
     #[arg(long, value_name = "N")]
     partitions: Option<u32>,
 
-    /// Delete records that were appended longer ago than this, such as 7d or 12h; or `none`
+    /// Retention time, measured from when a record was appended, such as 7d or 12h; or `none`
     #[arg(long, value_name = "AGE")]
     max_age: Option<Limit<Age>>,
 
-    /// Delete the oldest records of each partition that is larger than this, such as 10GiB; or `none`
+    /// Retention size per partition, such as 10GiB; or `none`
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<Limit<Size>>,
 
@@ -108,7 +109,7 @@ struct Settings {
     #[arg(long, value_name = "POLICY", value_parser = ["delete", "compact", "compact,delete"])]
     cleanup_policy: Option<String>,
 
-    /// Another of Kafka's topic settings, such as max.message.bytes=2000000; the value `default` resets it. Repeatable
+    /// Any other Kafka topic config, such as max.message.bytes=2000000; the value `default` resets it. May be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_config)]
     config: Vec<ConfigChange>,
 }

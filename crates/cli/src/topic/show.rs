@@ -13,8 +13,8 @@ use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic, T
 use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
-The list has the topics that you may use. SIZE is what the live records take on each node; after a trim it is an
-estimate. RELOCATED is how much of the topic the leader has stored again, to free the dead bytes of other topics.
+Lists the topics that you have access to. SIZE is the size of the live records on each node; after a trim it is an
+estimate. RELOCATED is how much of the topic the leader has rewritten to reclaim disk space from other topics.
 
 Examples:
   seedlog topic list

@@ -13,26 +13,26 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A node writes the files with `seedlog agent --debug-dir DIR`. Give the files of all nodes to see a call with its
-steps on each of them.
+Nodes write trace files when started with `seedlog agent --debug-dir DIR`. Pass the files of all nodes to follow a
+request across the cluster.
 
-START is the time since the call began, in milliseconds. Each node uses its own clock, so the steps of different
-nodes may be shifted against each other.
+START is the time since the request began, in milliseconds. Each node uses its own clock, so spans from different
+nodes may be skewed.
 
 Examples:
-  seedlog debug trace debug/traces-*.log                     the five slowest calls
-  seedlog debug trace debug/traces-*.log --id 4bf92f35       the call whose trace id begins like this
+  seedlog debug trace debug/traces-*.log                     the five slowest requests
+  seedlog debug trace debug/traces-*.log --id 4bf92f35       the request with this trace id prefix
   seedlog debug trace debug/traces-1.log -n 100 --output json")]
 pub struct Trace {
-    /// Files with traces
+    /// Trace files
     #[arg(required = true, value_hint = ValueHint::FilePath)]
     pub files: Vec<PathBuf>,
 
-    /// Print this many calls, the slowest first
+    /// Number of requests to print, slowest first
     #[arg(short = 'n', long = "count", default_value = "5", value_name = "N")]
     pub count: usize,
 
-    /// Print the call with this trace id, or with an id that begins like this
+    /// Print the request with this trace id or id prefix
     #[arg(long, value_name = "ID", conflicts_with = "count")]
     pub id: Option<String>,
 }
