@@ -197,9 +197,11 @@ pub fn command() -> clap::Command {
     with_paragraphs(Cli::command())
 }
 
-fn with_paragraphs(command: clap::Command) -> clap::Command {
-    let help = command.get_after_help().map(|help| paragraphs(&help.to_string()));
-    let command = help.into_iter().fold(command, clap::Command::after_help);
+fn with_paragraphs(mut command: clap::Command) -> clap::Command {
+    if let Some(help) = command.get_after_help() {
+        let joined = paragraphs(&help.to_string());
+        command = command.after_help(joined);
+    }
     command.mut_subcommands(with_paragraphs)
 }
 
@@ -208,7 +210,8 @@ fn with_paragraphs(command: clap::Command) -> clap::Command {
 fn paragraphs(text: &str) -> String {
     /// In the source, a line that is shorter ends its paragraph.
     const FULL: usize = 80;
-    let (mut out, mut before) = (String::new(), "");
+    let mut out = String::new();
+    let mut before = "";
     for line in text.lines() {
         if let Some((example, note)) = line.trim_start().split_once("  ")
             && example.starts_with("seedlog ")

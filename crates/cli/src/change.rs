@@ -151,6 +151,7 @@ fn resolve(given: &str, servers: &[Server]) -> Result<String, Failure> {
     if let Some(server) = servers.iter().find(|server| server.id.eq_ignore_ascii_case(given)) {
         return Ok(server.id.clone());
     }
+
     let named: Vec<&str> =
         servers.iter().filter(|server| is_meant(given, server)).map(|server| server.id.as_str()).collect();
     match &named[..] {

@@ -1,4 +1,4 @@
-//! Connects a command to the first of the nodes at `--addr` that answers, or through this node to the cluster.
+//! Connects a command to the first of the nodes at `--addr` that responds, or through this node to the cluster.
 
 use crate::failure::Failure;
 use crate::host_port::HostPort;
@@ -18,16 +18,16 @@ pub const ADDR: &str = "SEEDLOG_ADDR";
 
 /// How long `--timeout` is by default if the cluster has several nodes.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the only node may take to answer. There is no other node to try, and the disk may be slow.
-const ONLY_ANSWER_MAX: Duration = Duration::from_secs(60);
+/// How long the only node may take to respond. There is no other node to try, and the disk may be slow.
+const SINGLE_NODE_RESPONSE_MAX: Duration = Duration::from_secs(60);
 /// How long the command waits at least until a node names the leader, if there is no `--timeout`.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long the command waits for the leader before it says why it waits. An election takes less time.
 const SILENT_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// How long the command waits for the other nodes at `--addr` after the first answer. It does not notice a slower
+/// How long the command waits for the other nodes at `--addr` after the first response. It does not notice a slower
 /// node of another cluster.
-const OTHER_ANSWERS_MAX: Duration = Duration::from_secs(1);
+const OTHER_RESPONSES_MAX: Duration = Duration::from_secs(1);
 
 /// The flags of a command that asks one node.
 #[derive(Debug, Args)]
@@ -68,7 +68,7 @@ impl Connection {
     }
 }
 
-/// A node that answers.
+/// A node that responds.
 pub struct Found {
     pub addr: String,
     pub client: Client,
@@ -85,18 +85,18 @@ pub fn is_own(server: &Server) -> bool {
     !server.version.is_empty()
 }
 
-/// The node that gave this answer.
-pub fn own_of(answer: &GetServersResponse) -> Option<&Server> {
+/// The node that gave this response.
+pub fn own_of(response: &GetServersResponse) -> Option<&Server> {
     // A node that knows that it was removed describes itself among the non-members.
-    answer.servers.iter().chain(&answer.non_members).find(|server| is_own(server))
+    response.servers.iter().chain(&response.non_members).find(|server| is_own(server))
 }
 
-/// Asks all nodes at `--addr`, and returns the first that is ready, or else the first that answers.
+/// Asks all nodes at `--addr`, and returns the first that is ready, or else the first that responds.
 ///
 /// # Errors
-/// As [`answering`] and [`check_one_cluster`].
+/// As [`responding`] and [`check_one_cluster`].
 pub async fn node(connection: &Connection) -> Result<Found, Failure> {
-    let mut found = answering(connection).await?;
+    let mut found = responding(connection).await?;
     check_one_cluster(&found)?;
     Ok(found.remove(0))
 }
@@ -113,44 +113,48 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
     Err(Failure::usage(format!("the nodes are of different clusters: {}", listed.join(", "))))
 }
 
-/// The nodes at `--addr` that answer soon, at least one. Those that are ready come first.
+/// The nodes at `--addr` that respond soon, at least one. Those that are ready come first.
 ///
 /// # Errors
-/// If no node answers: the failure of each.
-pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
+/// If no node responds: the failure of each.
+pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> {
     let dialer = connection.tls.dialer()?;
-    let clients = connection.addr.iter().map(|addr| Ok((addr.clone(), client(addr, &dialer)?)));
-    let ask = |(addr, client): (String, Client)| async move {
-        match client.members().await {
-            Ok(members) => {
-                let client = client.of_cluster(own_of(&members).map(|own| &*own.cluster_id));
-                Ok(Found { addr, client, members })
-            }
-            Err(error) => Err(Failure::call(&addr, error)),
-        }
-    };
-    let mut asked: FuturesUnordered<_> = clients.collect::<Result<Vec<_>, Failure>>()?.into_iter().map(ask).collect();
+    let mut asked = FuturesUnordered::new();
+    for addr in &connection.addr {
+        asked.push(ask_for_members(addr.clone(), client(addr, &dialer)?));
+    }
+
     let mut failures = Vec::new();
-    while let Some(answer) = asked.next().await {
-        match answer {
+    while let Some(response) = asked.next().await {
+        match response {
             Ok(first) => {
-                let others: Vec<_> = asked.take_until(clock::sleep(OTHER_ANSWERS_MAX)).collect().await;
-                let mut found: Vec<Found> = [first].into_iter().chain(others.into_iter().flatten()).collect();
+                let others: Vec<_> = asked.take_until(clock::sleep(OTHER_RESPONSES_MAX)).collect().await;
+                let mut found = vec![first];
+                found.extend(others.into_iter().flatten());
                 found.sort_by_key(|one| own_of(&one.members).is_none_or(|own| !own.not_ready.is_empty()));
                 return Ok(found);
             }
             Err(failure) => failures.push(failure),
         }
     }
+
     if failures.len() == 1 {
         return Err(failures.remove(0));
     }
+
     let listed: String = failures.iter().map(|failure| format!("\n  {failure}")).collect();
     let all = Failure::new(format!("no node answers:{listed}"));
     Err(if failures.iter().any(Failure::is_refusal) { all.refused() } else { all })
 }
 
-/// Connects to the cluster and waits until its leader is known. Returns also how long a call may go on without
+async fn ask_for_members(addr: String, client: Client) -> Result<Found, Failure> {
+    let members = client.members().await.map_err(|error| Failure::call(&addr, error))?;
+    let cluster_id = own_of(&members).map(|own| &*own.cluster_id);
+    let client = client.of_cluster(cluster_id);
+    Ok(Found { addr, client, members })
+}
+
+/// Connects to the cluster and waits until its leader is known. Also returns how long a call may continue without
 /// progress.
 ///
 /// # Errors
@@ -158,14 +162,16 @@ pub async fn answering(connection: &Connection) -> Result<Vec<Found>, Failure> {
 pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
     let Found { addr, members, .. } = node(servers).await?;
+
     let is_single = members.servers.len() == 1;
     let default = if is_single { Duration::ZERO } else { TIMEOUT };
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };
     if is_single {
-        options.try_max = ONLY_ANSWER_MAX;
+        options.try_max = SINGLE_NODE_RESPONSE_MAX;
     }
     let cluster = Cluster::connect_with(&servers.addr, options)?;
+
     let ready_in_time = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_WAIT_MAX) };
     let deadline = clock::now() + ready_in_time;
     if ready_in_time > SILENT_WAIT_MAX && cluster.ready(SILENT_WAIT_MAX).await.is_err() {
@@ -173,6 +179,7 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
         let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
         tracing::warn!("the command waits until a node names the leader{why}");
     }
+
     let ready = cluster.ready(deadline - clock::now()).await;
     ready.map_err(|error| Failure::call(&servers.shown(), error))?;
     Ok((cluster, call_timeout))

@@ -38,23 +38,25 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
     if files::is_there(&path) {
         return Err(Failure::new(format!("{} exists already; choose another name", path.display())));
     }
-    let cluster::Report { members, answers, findings } = cluster::examine(&args.connection, true).await?;
+
+    let cluster::Report { members, responses, findings } = cluster::examine(&args.connection, true).await?;
     let mut text = format!("seedlog {}, {now}\n", env!("SEEDLOG_VERSION"));
     let found = doctor::as_text(&findings);
     let mut add = |title: &str, content: &str| text += &format!("\n===== {title} =====\n{}\n", content.trim_end());
     add("findings", if findings.is_empty() { "none" } else { &found });
     add("status", &status::as_text(&members));
-    for doctor::found::Answer { node, diagnosis, .. } in &answers {
+    for doctor::found::Response { node, diagnosis, .. } in &responses {
         let setting = |Setting { name, value, source }: &Setting| format!("{name} = {value}  # {source}\n");
         add(&format!("{node}: settings"), &diagnosis.settings.iter().map(setting).collect::<String>());
         add(&format!("{node}: log"), &diagnosis.log_lines.join("\n"));
         add(&format!("{node}: metrics"), &diagnosis.metrics);
     }
+
     // Only the user may read the log lines, until the user sends them.
     files::write(&[New::secret(path.clone(), text)], false)?;
     let path = path.display();
-    if answers.is_empty() {
+    if responses.is_empty() {
         return Err(Failure::new(format!("no node has given its data, so {path} has only the findings")));
     }
-    output::result(format, &json!({ "file": path.to_string(), "nodes": answers.len() }), &format!("{path}\n"))
+    output::result(format, &json!({ "file": path.to_string(), "nodes": responses.len() }), &format!("{path}\n"))
 }

@@ -15,9 +15,16 @@ pub fn escaped(letter: u8) -> Option<u8> {
 /// Replaces the escapes in `text`. Any other backslash stands for itself.
 pub fn unescaped(text: &str) -> Vec<u8> {
     let mut bytes = text.bytes().peekable();
-    let next = || match bytes.next()? {
-        b'\\' => bytes.next_if(|letter| escaped(*letter).is_some()).map_or(Some(b'\\'), escaped),
-        byte => Some(byte),
-    };
-    std::iter::from_fn(next).collect()
+    let mut unescaped = Vec::new();
+    while let Some(byte) = bytes.next() {
+        if byte == b'\\'
+            && let Some(replacement) = bytes.peek().copied().and_then(escaped)
+        {
+            bytes.next();
+            unescaped.push(replacement);
+        } else {
+            unescaped.push(byte);
+        }
+    }
+    unescaped
 }

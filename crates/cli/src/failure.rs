@@ -6,8 +6,7 @@ use std::process::ExitCode;
 use tonic::Code;
 
 pub const FAILED: u8 = 1;
-/// `node verify` and `node scrub` found damage. The code is that of a failure, so that a script can ask
-/// "is the log sound?".
+/// `node verify` or `node scrub` found damage. Same code as a failure, so that a script needs only one check.
 pub const DAMAGED: u8 = 1;
 /// `doctor` found something.
 pub const FINDINGS: u8 = 1;
@@ -54,8 +53,9 @@ impl Failure {
             Error::Status { code: Code::Unavailable, message } => message.starts_with("the server"),
             _ => false,
         };
+
         let failure = Failure::new(match &error {
-            // A node with TLS answers so to a client without TLS.
+            // This is how a node with TLS responds to a plaintext client.
             Error::Status { code: Code::PermissionDenied, message } if message.contains("protocol error") => {
                 format!("{addr} needs TLS: see --tls-ca, --tls-cert and --tls-key")
             }
@@ -73,7 +73,7 @@ impl Failure {
             Error::Status { code: Code::Internal | Code::Unknown, message } if message.contains("protocol error") => {
                 no_grpc(message)
             }
-            // The connection is there, but a node that is paused or overloaded does not answer.
+            // The connection is there, but a node that is paused or overloaded does not respond.
             Error::Status { message, .. } if message.contains("Timeout expired") => format!("{addr} does not answer"),
             // The other side closed the connection before the request was sent. A node with TLS may be as fast.
             Error::Status { code: Code::Cancelled, message } => {
@@ -84,7 +84,7 @@ impl Failure {
         if is_refusal { failure.refused() } else { failure }
     }
 
-    /// A call that changes something failed. Without a refusal of the node, the change may still take effect.
+    /// A request that changes state failed. Unless the node rejected it, the change may still take effect.
     pub fn change(addr: &str, error: Error) -> Failure {
         let outcome = error.outcome();
         let failure = Failure::call(addr, error);

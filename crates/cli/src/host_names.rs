@@ -1,6 +1,6 @@
-//! Host names in a static program, as a release is one. To look up a name, the C library loads the modules that
-//! `/etc/nsswitch.conf` lists. They belong to the C library of the machine, and a static program that contains another
-//! version crashes in them.
+//! Name resolution in a statically linked binary, such as a release build. The C library loads the modules listed in
+//! `/etc/nsswitch.conf`. They belong to the machine's C library, and crash a static binary that contains another
+//! version.
 
 /// Lets the C library look up names in `/etc/hosts` and by DNS only, for which it needs no modules.
 #[cfg(all(target_feature = "crt-static", target_env = "gnu"))]

@@ -1,5 +1,4 @@
-//! Refuses a path that a command would create on this machine, although the user means another place, and a path in a
-//! node's log.
+//! Rejects a path that looks remote but would be created on this machine, and a path inside a node's log.
 
 use crate::failure::Failure;
 use std::path::{Component, Path, PathBuf};
@@ -7,13 +6,14 @@ use std::path::{Component, Path, PathBuf};
 /// The absolute form of `given`. `expected` tells the user what the argument may be.
 pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     let text = given.to_string_lossy();
-    // As scp and rsync do, the command takes a colon before the first slash for the end of a host or a scheme.
-    // Only a shell expands `~`, and a service or a quoted argument has none.
+    // As in scp and rsync, a colon before the first slash marks a host or a scheme. Only a shell expands `~`, so it
+    // stays literal in a service definition or a quoted argument.
     if text == "-" || text.split('/').next().is_some_and(|first| first.contains(':') || first.starts_with('~')) {
         return Err(Failure::usage(format!(
             "{text:?} is not {expected}; for a local path of this name, write ./{text}"
         )));
     }
+
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
     // Other files in a node's log would be lost with the node's data directory.
     let real = resolved(&path);

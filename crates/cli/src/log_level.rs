@@ -36,6 +36,7 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
         let count = connection.addr.len();
         return Err(Failure::usage(format!("--addr names {count} servers: name the one to change, or use --all")));
     }
+
     let Found { addr, client, members } = connect::node(&connection).await?;
     let mut asked = vec![(addr.clone(), client)];
     if all {
@@ -53,10 +54,13 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
             asked.push((addr.clone(), client.of_cluster(cluster_id.as_deref())));
         }
     }
-    let answers = join_all(asked.iter().map(|(_, client)| client.set_log_levels(&levels))).await;
-    let (mut shown, mut text, mut failures) = (Vec::<Value>::new(), String::new(), Vec::new());
-    for ((addr, _), answer) in asked.iter().zip(answers) {
-        match answer {
+
+    let responses = join_all(asked.iter().map(|(_, client)| client.set_log_levels(&levels))).await;
+    let mut shown = Vec::<Value>::new();
+    let mut text = String::new();
+    let mut failures = Vec::new();
+    for ((addr, _), response) in asked.iter().zip(responses) {
+        match response {
             Ok(filter) => {
                 shown.push(json!({ "rpc_addr": addr, "filter": filter }));
                 text += &format!("{addr}  {filter}\n");

@@ -76,6 +76,7 @@ fn main() -> ExitCode {
     if let Err(error) = seedlog_runtime::disk::raise_open_files_max() {
         tracing::warn!(%error, "cannot raise the limit of open files; the node accepts fewer connections");
     }
+
     let ended = run(cli, &given, logs);
     logs::flush();
     ended.unwrap_or_else(|failure| {

@@ -80,11 +80,12 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
         .map_err(|error| Failure::usage(format!("--from: {error}")))?;
     let destination = Cluster::connect_with(&args.addr, options)?;
     for addr in [args.from, args.addr].into_iter().filter(|addr| addr.len() > 1) {
-        // The mirror waits for a cluster that does not answer yet.
-        connect::check_one_cluster(
-            &connect::answering(&Connection { addr, tls: args.tls.clone() }).await.unwrap_or_default(),
-        )?;
+        // The mirror waits for a cluster that does not respond yet.
+        let connection = Connection { addr, tls: args.tls.clone() };
+        let found = connect::responding(&connection).await.unwrap_or_default();
+        connect::check_one_cluster(&found)?;
     }
+
     let options = MirrorOptions {
         topics: args.topics,
         skip_trimmed: args.skip_trimmed,
@@ -92,32 +93,47 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
         fencing_token: args.fencing_token,
         ..MirrorOptions::default()
     };
+
     let mirror = mirror::Mirror::new(source, destination, options);
     if args.status {
         let status = mirror.status().await.map_err(failed)?;
         let shown = output::result(format, &status_json(&status), &status_text(&status))?;
-        return status.gap.map_or(Ok(shown), |gap| Err(failed(gap)));
+        return match status.gap {
+            Some(gap) => Err(failed(gap)),
+            None => Ok(shown),
+        };
     }
     if args.skip_trimmed && !args.yes {
-        confirm_current(async || Ok(Some(deleted_by_skipping(&mirror.status().await.map_err(failed)?)))).await?;
+        let deleted = async || {
+            let status = mirror.status().await.map_err(failed)?;
+            Ok(Some(deleted_by_skipping(&status)))
+        };
+        confirm_current(deleted).await?;
     }
+
     let mut signals = Signals::install()?;
-    let (bar, mut log, mut refused_groups) = (crate::progress::bar(None, "{spinner} {msg}"), log(), Vec::new());
+    let bar = crate::progress::bar(None, "{spinner} {msg}");
+    let mut log = log();
+    let mut refused_groups = Vec::new();
     let on_news = |news: News| {
-        if let (News::OffsetsRefused { group, .. }, true) = (&news, args.once) {
+        if args.once
+            && let News::OffsetsRefused { group, .. } = &news
+        {
             refused_groups.push(group.clone());
         }
         log(news);
     };
     let ended = seedlog_runtime::select! {
-        () = signals.next() => match args.once {
-            true => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete")),
-            false => Ok(()),
+        () = signals.next() => if args.once {
+            Err(Failure::with_exit_code(INTERRUPTED, "interrupted: the copy may be incomplete"))
+        } else {
+            Ok(())
         },
         ended = mirror.run(on_news) => ended.map_err(failed),
         never = show_progress(&bar, &mirror) => never,
     };
     bar.finish_and_clear();
+
     let progress = mirror.progress();
     let summary = output::result(format, &progress_json(&progress), &format!("{}\n", progress_text(&progress)));
     ended?;
@@ -131,7 +147,8 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
 
 fn deleted_by_skipping(status: &MirrorStatus) -> String {
     let behind = status.partitions.iter().filter(|partition| partition.trimmed().is_some());
-    let records = counted(behind.map(|it| it.destination.end - it.destination.start).sum(), "record");
+    let count = behind.map(|partition| partition.destination.end - partition.destination.start).sum();
+    let records = counted(count, "record");
     format!("{records} of the destination now, and all records of each partition that falls behind a trim later")
 }
 
@@ -162,8 +179,10 @@ fn log() -> impl FnMut(News) + Send {
     move |news| match news {
         News::Began(status) => {
             let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
-            let (partitions, lag) = (counted(partitions.len() as u64, "partition"), status.lag());
-            if !std::mem::replace(&mut is_announced, true) {
+            let partitions = counted(partitions.len() as u64, "partition");
+            let lag = status.lag();
+            if !is_announced {
+                is_announced = true;
                 tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
             }
         }
@@ -183,7 +202,8 @@ fn log() -> impl FnMut(News) + Send {
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);
             if is_new {
                 tracing::warn!("{error}; trying again");
-                (last, is_announced) = (Some((error, now)), false);
+                last = Some((error, now));
+                is_announced = false;
             }
         }
     }

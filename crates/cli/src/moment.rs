@@ -40,7 +40,7 @@ impl FromStr for Moment {
 
 impl Moment {
     /// Milliseconds since 1970.
-    pub fn since_1970_ms(self, now_ms: u64) -> i64 {
+    pub fn unix_ms(self, now_ms: u64) -> i64 {
         match self {
             Moment::At(ms) => ms,
             Moment::Ago(ms) => i64::try_from(now_ms).unwrap_or(i64::MAX).saturating_sub(ms),
@@ -102,7 +102,7 @@ mod tests {
             ("-0s", 10_000_000),
         ];
         for (given, wanted) in cases {
-            assert_eq!(given.parse().map(|moment: Moment| moment.since_1970_ms(10_000_000)), Ok(wanted), "{given}");
+            assert_eq!(given.parse().map(|moment: Moment| moment.unix_ms(10_000_000)), Ok(wanted), "{given}");
         }
         for given in ["", "yesterday", "1h", "-1", "--1h", "@", "@1.5", "2026-11-24", "2026-11-24T10:00:00", "-1x"] {
             assert_eq!(given.parse::<Moment>(), Err(NoMoment), "{given}");

@@ -16,10 +16,12 @@ pub fn check(disk: &dyn Disk, dir: &Path) -> Result<(), String> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         files => files.map_err(|error| error.to_string())?,
     };
+
     // A new ext4 volume has this directory.
     if files.iter().all(|name| name == "lost+found") {
         return Ok(());
     }
+
     Err(match DataDir::read_identity(disk, dir) {
         Err(unfinished @ OpenError::Unfinished { .. }) => unfinished.to_string(),
         _ => format!("{} is not empty: choose another directory", dir.display()),

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A stop that takes longer waits for a disk that hangs. Kubernetes kills the process after 30 s.
+/// A longer shutdown means that the disk hangs. Kubernetes kills the process after 30 s.
 const STOP_MAX: Duration = Duration::from_secs(18);
 
 /// Starts the node. Returns none if a signal comes first: a node may wait long for a cluster to join.
@@ -24,7 +24,7 @@ pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent
     Agent::start_unless(config, Arc::new(disk), signals.next()).await
 }
 
-/// The result after a signal has ended the start. `leaves`: the node was to leave its cluster on a signal.
+/// The result when a signal interrupts startup. `leaves`: the node is configured to leave its cluster on a signal.
 pub fn not_started(leaves: bool) -> Exit {
     if leaves {
         return Err(not_left("the signal came before the node had started"));
@@ -49,24 +49,46 @@ pub async fn run(
         () = signals.next() => None,
         reason = serve(agent, if_not_ready, print_ready) => Some(reason),
     };
-    if ended.is_none() {
+    let is_signalled = ended.is_none();
+    stop(agent, &mut signals, is_signalled).await?;
+
+    let reason = match ended {
+        Some(reason) => Some(reason?),
+        // The last write of a stopping node can fail, too.
+        None => agent.node().stop_reason(),
+    };
+    if let Some(StopReason::Failed(why)) = reason {
+        return Err(Failure::new(format!("the node has stopped: {why}")));
+    }
+
+    // An idle node has nothing to write, so it can stop even if its disk hangs.
+    if let Err(why) = agent.node().monitor().disk_works() {
+        return Err(Failure::new(format!("the node has stopped, but {why}. Acknowledged records are safe")));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Shuts the node down gracefully. Gives up at the next signal, or after [`STOP_MAX`].
+async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Result<(), Failure> {
+    if is_signalled {
         print_message("INFO", "stopping: finishing the requests in progress (a second signal stops at once)");
     }
+
     let stopped = async {
-        match ended {
-            None => agent.terminate().await,
+        if is_signalled {
+            agent.terminate().await
+        } else {
             // A node that has failed cannot leave its cluster.
-            Some(_) => {
-                agent.shutdown().await;
-                Ok(())
-            }
+            agent.shutdown().await;
+            Ok(())
         }
     };
+
     seedlog_runtime::select! {
         left = stopped => left.map_err(not_left)?,
         () = signals.next() => {
             print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost");
-            if ended.is_none() && agent.leaves_on_stop() {
+            if is_signalled && agent.leaves_on_stop() {
                 return Err(not_left("a second signal came before the node had left"));
             }
         }
@@ -75,16 +97,7 @@ pub async fn run(
             return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));
         }
     }
-    // The last write of a stopping node can fail, too.
-    match ended.or_else(|| agent.node().stop_reason().map(Ok)) {
-        // An idle node has nothing to write, so its stop does not wait for a disk that hangs.
-        None | Some(Ok(StopReason::Shutdown)) => match agent.node().monitor().disk_works() {
-            Ok(()) => Ok(ExitCode::SUCCESS),
-            Err(why) => Err(Failure::new(format!("the node has stopped, but {why}. Acknowledged records are safe"))),
-        },
-        Some(Ok(StopReason::Failed(why))) => Err(Failure::new(format!("the node has stopped: {why}"))),
-        Some(Err(failure)) => Err(failure),
-    }
+    Ok(())
 }
 
 /// An election takes about a second.
@@ -94,7 +107,7 @@ const ELECTION: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy)]
 pub enum IfNotReady {
     FailAfter(Duration),
-    /// The node goes on waiting for a leader.
+    /// The node keeps waiting for a leader.
     WarnEvery(Duration),
 }
 
@@ -103,21 +116,22 @@ async fn serve(
     if_not_ready: IfNotReady,
     print_ready: impl FnOnce(&Agent) -> Result<(), Failure>,
 ) -> Result<StopReason, Failure> {
-    loop {
-        let (IfNotReady::FailAfter(after) | IfNotReady::WarnEvery(after)) = if_not_ready;
-        match (clock::timeout(after, agent.node().monitor().ready()).await, if_not_ready) {
-            (Ok(Ok(())), _) => break,
-            (Ok(Err(_)), _) => return Ok(agent.stopped().await),
-            (Err(_), IfNotReady::FailAfter(_)) => {
-                return Err(Failure::new(format!("the node is not ready after {after:?}")));
-            }
-            (Err(_), IfNotReady::WarnEvery(_)) => {
-                if let Some(why) = agent.node().monitor().why_not_ready() {
-                    tracing::warn!("not ready: {why}");
-                }
-            }
+    let (IfNotReady::FailAfter(after) | IfNotReady::WarnEvery(after)) = if_not_ready;
+    let ready = loop {
+        if let Ok(ready) = clock::timeout(after, agent.node().monitor().ready()).await {
+            break ready;
         }
+        if matches!(if_not_ready, IfNotReady::FailAfter(_)) {
+            return Err(Failure::new(format!("the node is not ready after {after:?}")));
+        }
+        if let Some(why) = agent.node().monitor().why_not_ready() {
+            tracing::warn!("not ready: {why}");
+        }
+    };
+    if ready.is_err() {
+        return Ok(agent.stopped().await);
     }
+
     print_ready(agent)?;
     seedlog_runtime::select! {
         reason = agent.stopped() => Ok(reason),
@@ -129,10 +143,8 @@ async fn serve(
 async fn report_readiness(node: &Node) -> Infallible {
     loop {
         node.monitor().unready().await;
-        let was_short = clock::timeout(ELECTION, node.monitor().ready()).await;
-        if was_short.is_err()
-            && let Some(why) = node.monitor().why_not_ready()
-        {
+        let is_long_outage = clock::timeout(ELECTION, node.monitor().ready()).await.is_err();
+        if is_long_outage && let Some(why) = node.monitor().why_not_ready() {
             tracing::warn!("not ready: {why}");
             if node.monitor().ready().await.is_ok() {
                 tracing::info!("ready again");

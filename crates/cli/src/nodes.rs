@@ -27,7 +27,8 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
 
 fn as_text(members: &[Member]) -> String {
     let row = |member: &Member| {
-        let (id, addr) = (member.listed.id.clone(), member.listed.rpc_addr.clone());
+        let id = member.listed.id.clone();
+        let addr = member.listed.rpc_addr.clone();
         [id, member.name(), member.role.to_owned(), addr, or_dash(member.lag)]
     };
     table(["ID", "NAME", "ROLE", "ADDRESS", "LAG"], members.iter().map(row))

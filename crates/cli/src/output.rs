@@ -1,6 +1,6 @@
-//! Writes results to stdout. A reader that closes the pipe is no failure: `seedlog consume | head -1` ends quietly.
+//! Writes results to stdout. A closed pipe is not a failure: `seedlog consume | head -1` exits quietly.
 
-// This rule is for the log's files.
+// This lint is for the log's files.
 #![allow(clippy::disallowed_types)]
 
 use crate::failure::{Exit, Failure};
@@ -22,18 +22,18 @@ pub enum Output {
 /// Whether the other end of stdout is still open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
-    There,
-    Gone,
+    Open,
+    Closed,
 }
 
-/// Judges the result of a write to stdout.
+/// Interprets the result of a write to stdout.
 ///
 /// # Errors
 /// Any error except a closed pipe, such as a full disk behind a redirection.
 pub fn written(result: io::Result<()>) -> Result<Reader, Failure> {
     match result {
-        Ok(()) => Ok(Reader::There),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
+        Ok(()) => Ok(Reader::Open),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Closed),
         Err(error) => Err(Failure::new(format!("cannot write to stdout: {error}"))),
     }
 }

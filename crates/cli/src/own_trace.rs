@@ -31,8 +31,8 @@ impl OwnTrace {
         done
     }
 
-    /// Returns `None` if no endpoint is set. The environment variables TRACEPARENT and TRACESTATE name the span to which
-    /// the command belongs.
+    /// Returns `None` if no endpoint is set. The environment variables TRACEPARENT and TRACESTATE name the span to
+    /// which the command belongs.
     fn begin(&self) -> Option<(Tracer, Exporter, Call)> {
         let variable = |name| std::env::var(name).unwrap_or_default();
         let endpoint = match (&self.otlp_endpoint, variable(ENDPOINT)) {
@@ -44,6 +44,7 @@ impl OwnTrace {
                 given.parse::<Endpoint>().inspect_err(warn).ok()?
             }
         };
+
         let (tracer, spans) = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::MAX });
         let parent = Context::parse(&variable("TRACEPARENT"), &variable("TRACESTATE"));
         let call = tracer.begin(parent, clock::now())?;

@@ -1,4 +1,4 @@
-//! `seedlog node ping`: whether a node answers, whatever the rest of the cluster does.
+//! `seedlog node ping`: whether a node responds, whatever the rest of the cluster does.
 
 use crate::connect::{self, Connection};
 use crate::failure::Exit;

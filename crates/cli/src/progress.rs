@@ -1,4 +1,4 @@
-//! Shows on stderr how far a command is.
+//! Progress bars on stderr.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 

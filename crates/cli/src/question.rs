@@ -1,4 +1,4 @@
-//! Asks the user before a command deletes something. Without a terminal, the answer is no.
+//! Confirmation prompts for commands that delete data. Without a terminal, the answer is no.
 
 use crate::failure::Failure;
 use std::io::{self, IsTerminal as _};
@@ -15,7 +15,7 @@ pub fn confirm(what: &str) -> Result<(), Failure> {
     if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { Err(Failure::new("nothing was deleted")) }
 }
 
-/// As [`confirm`], for an amount that other clients can change during the question. `what` returns the current amount
+/// As [`confirm`], for an amount that other clients can change during the prompt. `what` returns the current amount
 /// in words, or `None` if the command deletes nothing. After a change, the command asks once more.
 pub async fn confirm_current(mut what: impl AsyncFnMut() -> Result<Option<String>, Failure>) -> Result<(), Failure> {
     let Some(asked) = what().await? else { return Ok(()) };

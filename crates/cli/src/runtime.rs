@@ -6,18 +6,18 @@ use std::time::Duration;
 use tokio::runtime::Builder;
 
 /// Longer than any process runs.
-const THREADS_STAY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 pub fn run(command: impl Future<Output = Exit>) -> Exit {
     run_on(Builder::new_multi_thread(), command)
 }
 
-/// Runs a service on one thread. The allocator keeps for each thread the most memory that it ever needed.
+/// Runs a service on one thread, because the allocator retains each thread's peak memory.
 pub fn run_on_one_thread(service: impl Future<Output = Exit>) -> Exit {
     run_on(Builder::new_current_thread(), service)
 }
 
-/// Runs a node within its memory.
+/// Runs a node within its memory budget.
 pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     budget.install();
     explain_bus_errors();
@@ -30,14 +30,15 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     run_on(threads, node)
 }
 
-/// The kernel reports a failed access to a mapped index with SIGBUS. The node cannot go on, but it says why it stops.
+/// The kernel reports a failed access to a mapped index with SIGBUS. The node cannot continue, but it says why it
+/// stops.
 fn explain_bus_errors() {
     const LINE: &str = "seedlog: the node cannot read or write a mapped file (SIGBUS): another program has truncated \
                         an .index file, or the disk fails. The next start builds the index again\n";
     extern "C" fn stop(_: libc::c_int) {
         // SAFETY: a signal handler may make these calls, and the length is that of the line.
         unsafe {
-            // SIGALRM ends the process if stderr takes no line.
+            // SIGALRM ends the process if the write to stderr blocks.
             libc::alarm(1);
             libc::write(libc::STDERR_FILENO, LINE.as_ptr().cast(), LINE.len());
             libc::_exit(1);
@@ -47,7 +48,7 @@ fn explain_bus_errors() {
     unsafe { libc::signal(libc::SIGBUS, stop as extern "C" fn(libc::c_int) as libc::sighandler_t) };
 }
 
-/// Limits the memory that the process has and does not use.
+/// Limits the unused memory that the allocator retains.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn limit_allocator(budget: Budget) {
     // SAFETY: each call only sets a number.
@@ -65,8 +66,8 @@ fn limit_allocator(budget: Budget) {
 
 fn run_on(mut threads: Builder, command: impl Future<Output = Exit>) -> Exit {
     // A thread that waits for work takes little memory. If idle threads ended, a limit on the number of threads could
-    // keep a node from starting new ones, and its reads and votes would wait for ever.
-    let runtime = threads.thread_keep_alive(THREADS_STAY).enable_all().build();
+    // keep a node from starting new ones, and its reads and votes would wait forever.
+    let runtime = threads.thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(format!("cannot start: {error}")))?;
     let ended = runtime.block_on(command);
     // A plain drop would wait for a thread that still reads from stdin.

@@ -23,6 +23,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     if connection.addr.len() > 1 {
         eprintln!("seedlog: checking only the node at {addr}");
     }
+
     let failed = |error| Failure::call(&addr, error);
     // The size on disk includes preallocated space, so the bar may end a little early.
     let length = client.list_topics().await.map_err(failed)?.bytes;
@@ -33,6 +34,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
             bar.set_message(format!("{} segments damaged, {} repaired", seen.damaged_segments, seen.repaired_segments));
         }
     });
+
     let scrubbed = scrubbed.await.map_err(failed)?;
     bar.finish_and_clear();
     let ScrubResponse { bytes, damaged_segments, repaired_segments, lost, .. } = &scrubbed;

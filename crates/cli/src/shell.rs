@@ -52,6 +52,7 @@ pub fn man(args: Man, mut cli: Command) -> Exit {
             .map_err(|error| Failure::new(format!("cannot write the pages to {}: {error}", dir.display())))?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let page = match &args.command {
         None => cli,
         Some(name) => match cli.find_subcommand(name).filter(|command| !command.is_hide_set()) {
@@ -63,6 +64,7 @@ pub fn man(args: Man, mut cli: Command) -> Exit {
             }
         },
     };
+
     let mut roff = Vec::new();
     with_source(page).render(&mut roff).expect("memory can be written");
     output::bytes(&roff)?;

@@ -1,4 +1,4 @@
-//! `seedlog status`: whether the cluster is well, and what each node says about itself.
+//! `seedlog status`: whether the cluster is healthy, and what each node says about itself.
 
 use crate::connect::{self, Connection, is_own, own_of};
 use crate::failure::{self, Exit, Failure};
@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// How long the command waits for the other nodes after the first answer. A node without a leader answers after 2 s.
-const OTHER_ANSWERS_MAX: Duration = Duration::from_millis(2300);
+/// How long the command waits for the other nodes after the first response. A node without a leader responds after 2 s.
+const OTHER_RESPONSES_MAX: Duration = Duration::from_millis(2300);
 
 pub const HELP: &str = "\
 The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, and none has
@@ -53,36 +53,46 @@ pub struct Member {
     /// The node as the best informed node lists it.
     pub listed: Server,
     pub role: &'static str,
-    /// The node as it describes itself, or why there is no answer.
+    /// The node as it describes itself, or why there is no response.
     pub own: Result<Server, String>,
     /// How many entries of the leader's log the node does not have, as far as the leader knows.
     pub lag: Option<u64>,
-    /// This machine reaches no node at an address of its own, so a missing answer says nothing about the node.
+    /// The nodes' own addresses are unreachable from this machine, so a missing response says nothing about the node.
     pub is_out_of_reach: bool,
 }
 
 const NON_MEMBER: &str = "non-member";
-/// The error of a node that does not answer.
+/// The error of a node that does not respond.
 pub const UNREACHABLE: &str = "unreachable";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
     let members = members(&connection).await?;
     let shown: Vec<Value> = members.iter().map(as_json).collect();
-    let (is_well, verdict) = verdict(&members);
-    let json = json!({ "is_well": is_well, "verdict": verdict, "members": shown });
-    let held = held_back(&members)
-        .map_or_else(String::new, |it| format!("\nSpace is held back: {}.\nWhat to do: {}.\n", it.what, it.advice));
-    let limits = limit_warnings(&members);
-    output::result(format, &json, &format!("{verdict}\n\n{}{held}{limits}", as_text(&members)))?;
+    let Verdict { is_healthy, summary } = verdict(&members);
+    let json = json!({ "is_well": is_healthy, "verdict": summary, "members": shown });
+
+    let mut text = format!("{summary}\n\n{}", as_text(&members));
+    if let Some(held) = held_back(&members) {
+        text += &format!("\nSpace is held back: {}.\nWhat to do: {}.\n", held.what, held.advice);
+    }
+    text += &limit_warnings(&members);
+
+    output::result(format, &json, &text)?;
     for warning in members.iter().filter_map(|member| slow_disk(member, &members)) {
         eprintln!("seedlog: {warning}");
     }
-    Ok(if is_well { ExitCode::SUCCESS } else { ExitCode::from(failure::FAILED) })
+    Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(failure::FAILED) })
 }
 
-/// Whether the cluster is well, and a sentence that says so or names the problems.
-fn verdict(members: &[Member]) -> (bool, String) {
-    let (members, others): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|member| member.is_member());
+#[derive(Debug, PartialEq)]
+struct Verdict {
+    is_healthy: bool,
+    /// The first line of the output, which lists the problems if there are any.
+    summary: String,
+}
+
+fn verdict(nodes: &[Member]) -> Verdict {
+    let (members, non_members): (Vec<&Member>, Vec<&Member>) = nodes.iter().partition(|node| node.is_member());
     let ready = members.iter().filter(|member| member.is_ready()).count();
     let listed = members.iter().find(|member| member.listed.is_leader);
     // A node is ready only while it hears its leader.
@@ -92,46 +102,73 @@ fn verdict(members: &[Member]) -> (bool, String) {
         (None, Some(last)) => format!("no node leads ({} did before)", last.shown()),
         (None, None) => "no node leads".to_owned(),
     };
+
     let mut counts = format!("{ready} of {} ready", counted(members.len() as u64, "node"));
     let unasked = members.iter().filter(|member| member.is_only_out_of_reach()).count();
     if unasked > 0 {
         counts += &format!(", {unasked} alive and not reachable from here");
     }
-    let unready = members.iter().filter(|member| !member.is_ready() && !member.is_only_out_of_reach());
-    let is_foreign = |id: &String| !id.is_empty() && members.first().is_some_and(|own| own.listed.cluster_id != *id);
-    let foreign = others.iter().filter(|other| other.is_alive() && is_foreign(&other.listed.cluster_id));
-    let has_no_entry = |other: &&&Member| other.own.as_ref().is_ok_and(|own| own.last_index == 0);
-    let unadded = others.iter().filter(has_no_entry).filter(|other| !is_foreign(&other.listed.cluster_id));
-    let of_ready = members.iter().filter(|member| member.is_ready()).flat_map(|member| {
-        member.own.iter().flat_map(|own| &own.problems).map(|problem| format!(" {}: {problem}.", member.shown()))
-    });
-    let problems: String = unready
-        .map(|member| format!(" {}: {}.", member.shown(), member.state()))
-        .chain(of_ready)
-        .chain(unadded.map(|other| format!(" {} waits to be added; the leader's log says why.", other.shown())))
-        .chain(foreign.map(|other| format!(" {} belongs to another cluster, with another log.", other.shown())))
-        .collect();
-    if leader.is_some() && problems.is_empty() {
-        let is_well = if unasked == 0 { "is well" } else { "works, as far as this machine can see" };
-        return (true, format!("The cluster {is_well}: {leads}, {counts}."));
+
+    let problems = problems(&members, &non_members);
+    let is_healthy = leader.is_some() && problems.is_empty();
+    let state = if !is_healthy {
+        "has a problem"
+    } else if unasked > 0 {
+        "works, as far as this machine can see"
+    } else {
+        "is well"
+    };
+    Verdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
+}
+
+/// One sentence for each problem, each with a leading space.
+fn problems(members: &[&Member], non_members: &[&Member]) -> String {
+    let mut text = String::new();
+    for member in members {
+        if !member.is_ready() && !member.is_only_out_of_reach() {
+            text += &format!(" {}: {}.", member.shown(), member.state());
+        }
     }
-    (false, format!("The cluster has a problem: {leads}, {counts}.{problems}"))
+
+    for member in members.iter().filter(|member| member.is_ready()) {
+        for problem in member.own.iter().flat_map(|own| &own.problems) {
+            text += &format!(" {}: {problem}.", member.shown());
+        }
+    }
+
+    let is_foreign = |node: &Member| {
+        let id = &node.listed.cluster_id;
+        !id.is_empty() && members.first().is_some_and(|member| member.listed.cluster_id != *id)
+    };
+    for node in non_members {
+        let has_empty_log = node.own.as_ref().is_ok_and(|own| own.last_index == 0);
+        if has_empty_log && !is_foreign(node) {
+            text += &format!(" {} waits to be added; the leader's log says why.", node.shown());
+        }
+    }
+
+    for node in non_members {
+        if node.is_alive() && is_foreign(node) {
+            text += &format!(" {} belongs to another cluster, with another log.", node.shown());
+        }
+    }
+    text
 }
 
 /// All nodes that the cluster knows: voters, learners and non-members.
 ///
 /// # Errors
-/// If no node at `--addr` answers. Other nodes need not answer.
+/// If no node at `--addr` answers. Other nodes need not respond.
 pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
     let first = connect::node(connection).await?.members;
     Ok(all(first, &connection.tls.dialer()?).await)
 }
 
-/// Like [`members`], after a node has given its answer `first`.
+/// Like [`members`], after a node has given its response `first`.
 pub async fn all(first: GetServersResponse, dialer: &Dialer) -> Vec<Member> {
-    let (answers, errors) = ask_all(first, dialer).await;
-    let members = combine(&answers, &errors);
-    let is_out_of_reach = answers.len() == 1 || have_one_address(&members);
+    let (responses, errors) = ask_all(first, dialer).await;
+    let members = combine(&responses, &errors);
+    let is_out_of_reach = responses.len() == 1 || have_one_address(&members);
     members.into_iter().map(|member| Member { is_out_of_reach, ..member }).collect()
 }
 
@@ -141,33 +178,34 @@ pub fn have_one_address(members: &[Member]) -> bool {
         && members.iter().all(|member| member.listed.rpc_addr == members[0].listed.rpc_addr)
 }
 
-/// Asks each node that an answer lists, until all have answered or the time is over. Returns the answers, `first`
+/// Asks each node that a response lists, until all have responded or the time is over. Returns the responses, `first`
 /// included, and the error of each address that gave one.
 async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersResponse>, BTreeMap<String, String>) {
-    let deadline = clock::now() + OTHER_ANSWERS_MAX;
-    let (mut answers, mut errors) = (Vec::new(), BTreeMap::new());
-    let (mut known, mut asked) = (BTreeSet::new(), FuturesUnordered::new());
-    let mut answer = Some(first);
+    let deadline = clock::now() + OTHER_RESPONSES_MAX;
+    let mut responses = Vec::new();
+    let mut errors = BTreeMap::new();
+    let mut known = BTreeSet::new();
+    let mut asked = FuturesUnordered::new();
+    let mut response = Some(first);
     loop {
-        if let Some(answer) = answer.take() {
-            for server in answer.servers.iter().chain(&answer.non_members).filter(|server| !server.rpc_addr.is_empty())
-            {
-                if known.insert(server.rpc_addr.clone()) {
+        if let Some(response) = response.take() {
+            for server in response.servers.iter().chain(&response.non_members) {
+                if !server.rpc_addr.is_empty() && known.insert(server.rpc_addr.clone()) {
                     asked.push(ask(server.rpc_addr.clone(), dialer.clone()));
                 }
             }
-            answers.push(answer);
+            responses.push(response);
         }
         match clock::timeout(deadline - clock::now(), asked.next()).await {
-            Ok(Some((_, Ok(next)))) => answer = Some(next),
+            Ok(Some((_, Ok(next)))) => response = Some(next),
             Ok(Some((addr, Err(error)))) => _ = errors.insert(addr, error),
-            Ok(None) | Err(_) => return (answers, errors),
+            Ok(None) | Err(_) => return (responses, errors),
         }
     }
 }
 
 async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse, String>) {
-    let answer = match connect::client(&addr, &dialer) {
+    let response = match connect::client(&addr, &dialer) {
         Ok(client) => client.members().await.map_err(|error| match error {
             // The node's own words, such as "it waits for a cluster".
             Error::Server(error) => error.to_string(),
@@ -175,26 +213,27 @@ async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse
         }),
         Err(error) => Err(error.to_string()),
     };
-    (addr, answer)
+    (addr, response)
 }
 
-fn combine(answers: &[GetServersResponse], errors: &BTreeMap<String, String>) -> Vec<Member> {
-    // A leader that was cut off still says that it leads: the highest term is right, and in it the leader.
-    let rank = |answer: &&GetServersResponse| {
-        let knows_leader = answer.servers.iter().any(|server| server.is_leader);
-        own_of(answer).map(|own| (knows_leader, own.term, own.is_leader, own.applied_index))
+fn combine(responses: &[GetServersResponse], errors: &BTreeMap<String, String>) -> Vec<Member> {
+    // A partitioned leader still claims to be the leader. Trust the highest term, and within it the leader.
+    let rank = |response: &&GetServersResponse| {
+        let knows_leader = response.servers.iter().any(|server| server.is_leader);
+        own_of(response).map(|own| (knows_leader, own.term, own.is_leader, own.applied_index))
     };
-    let cluster_id = |answer: &GetServersResponse| own_of(answer).map(|own| own.cluster_id.clone());
-    let of_this_cluster = answers.iter().filter(|answer| cluster_id(answer) == cluster_id(&answers[0]));
+    let cluster_id = |response: &GetServersResponse| own_of(response).map(|own| own.cluster_id.clone());
+    let of_this_cluster = responses.iter().filter(|response| cluster_id(response) == cluster_id(&responses[0]));
     let Some(best) = of_this_cluster.max_by_key(rank) else { return Vec::new() };
     let leader = best.servers.iter().find(|server| server.is_leader && is_own(server));
     let member = |listed: &Server, role: &'static str| {
-        let own = answers.iter().filter_map(own_of).find(|own| own.id == listed.id).cloned();
+        let own = responses.iter().filter_map(own_of).find(|own| own.id == listed.id).cloned();
         let error = || errors.get(&listed.rpc_addr).map_or(UNREACHABLE, String::as_str).to_owned();
-        let lag = leader.and_then(|leader| match listed.matched_index {
-            _ if listed.id == leader.id => Some(0),
-            matched => Some(leader.last_index.saturating_sub(matched?)),
-        });
+        let lag = match leader {
+            Some(leader) if leader.id == listed.id => Some(0),
+            Some(leader) => listed.matched_index.map(|matched| leader.last_index.saturating_sub(matched)),
+            None => None,
+        };
         Member { own: own.ok_or_else(error), listed: listed.clone(), role, lag, is_out_of_reach: false }
     };
     let members = best.servers.iter().map(|server| member(server, role(server)));
@@ -308,11 +347,11 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
 
 /// Any member can become the leader, so the limits of the one with the least memory count.
 fn limit_warnings(members: &[Member]) -> String {
-    let answers = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
-    let most_bytes = answers.clone().map(|own| own.memory_bytes).max().unwrap_or(0);
+    let responses = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
+    let most_bytes = responses.clone().map(|own| own.memory_bytes).max().unwrap_or(0);
     let mut text = String::new();
     // The default follows the machine, and equal machines report slightly different sizes.
-    for small in answers.clone().filter(|own| own.memory_bytes < most_bytes / 10 * 9) {
+    for small in responses.clone().filter(|own| own.memory_bytes < most_bytes / 10 * 9) {
         text += &format!(
             "\n{} has less memory than another node ({} of {}), so the limits are lower while it leads.\n",
             small.name,
@@ -320,9 +359,9 @@ fn limit_warnings(members: &[Member]) -> String {
             Size(most_bytes)
         );
     }
-    for warning in
-        answers.min_by_key(|own| (own.memory_bytes, !own.is_leader)).iter().flat_map(|own| &own.limit_warnings)
-    {
+
+    let smallest = responses.min_by_key(|own| (own.memory_bytes, !own.is_leader));
+    for warning in smallest.iter().flat_map(|own| &own.limit_warnings) {
         text += &format!("\nNear a limit: {}.\nWhat to do: {}.\n", warning.what, warning.advice);
     }
     text
@@ -354,7 +393,8 @@ pub fn as_text(members: &[Member]) -> String {
 
 /// The names are those of `GET /v1/servers`.
 fn as_json(member: &Member) -> Value {
-    let (listed, own) = (&member.listed, member.own.as_ref().ok());
+    let listed = &member.listed;
+    let own = member.own.as_ref().ok();
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
     let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
@@ -411,7 +451,9 @@ pub mod tests {
 
     /// As the node lists itself.
     fn own(id: &str, role: Role, term: u64, last_index: u64) -> Server {
-        let (version, kept_records, disk_free_bytes) = ("0.1.0".to_owned(), 100, Some(7_500_000_000));
+        let version = "0.1.0".to_owned();
+        let kept_records = 100;
+        let disk_free_bytes = Some(7_500_000_000);
         Server {
             version,
             disk_free_bytes,
@@ -433,14 +475,14 @@ pub mod tests {
         Server { gossip: Some(gossip), ..server }
     }
 
-    fn answer(servers: Vec<Server>, non_members: Vec<Server>) -> GetServersResponse {
+    fn response(servers: Vec<Server>, non_members: Vec<Server>) -> GetServersResponse {
         GetServersResponse { servers, non_members }
     }
 
     /// Node 2 answers first, then the leader; node 3 is dead, node 4 was removed, node 5 waits for a cluster.
     pub fn cluster() -> Vec<Member> {
-        let follower = answer(vec![listed("1", Role::Leader), own("2", Role::Voter, 2, 9)], vec![]);
-        let leader = answer(
+        let follower = response(vec![listed("1", Role::Leader), own("2", Role::Voter, 2, 9)], vec![]);
+        let leader = response(
             vec![
                 own("1", Role::Leader, 2, 9),
                 with_gossip(behind(listed("2", Role::Voter), 7), Liveness::Alive, 0),
@@ -474,22 +516,22 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     fn the_verdict_names_the_leader_and_each_problem() {
         let members = cluster();
         let wanted = "The cluster is well: node-1 (1) leads, 2 of 2 nodes ready.";
-        assert_eq!(verdict(&members[..2]), (true, wanted.to_owned()));
+        assert_eq!(verdict(&members[..2]), Verdict { is_healthy: true, summary: wanted.to_owned() });
         let wanted = "The cluster has a problem: node-1 (1) leads, 2 of 3 nodes ready. node-3 (3): unreachable (gossip: \
                       dead for 2h).";
-        assert_eq!(verdict(&members), (false, wanted.to_owned()));
+        assert_eq!(verdict(&members), Verdict { is_healthy: false, summary: wanted.to_owned() });
         let wanted = "The cluster has a problem: no node leads, 1 of 1 node ready.";
-        assert_eq!(verdict(&members[1..2]), (false, wanted.to_owned()));
+        assert_eq!(verdict(&members[1..2]), Verdict { is_healthy: false, summary: wanted.to_owned() });
     }
 
     #[test]
     fn a_leader_of_an_earlier_term_and_another_cluster_are_not_believed() {
-        let old = answer(vec![own("1", Role::Leader, 2, 50), listed("2", Role::Voter)], vec![]);
-        let new = answer(vec![listed("1", Role::Voter), own("2", Role::Leader, 3, 9)], vec![]);
+        let old = response(vec![own("1", Role::Leader, 2, 50), listed("2", Role::Voter)], vec![]);
+        let new = response(vec![listed("1", Role::Voter), own("2", Role::Leader, 3, 9)], vec![]);
         let mut other = new.clone();
         other.servers[1] = Server { cluster_id: "other".to_owned(), ..own("2", Role::Leader, 9, 9) };
-        let roles = |answers: &[GetServersResponse]| {
-            combine(answers, &BTreeMap::new()).iter().map(|member| member.role).collect::<Vec<_>>()
+        let roles = |responses: &[GetServersResponse]| {
+            combine(responses, &BTreeMap::new()).iter().map(|member| member.role).collect::<Vec<_>>()
         };
         assert_eq!(roles(&[old.clone(), new.clone()]), ["voter", "leader"]);
         assert_eq!(roles(&[new, old.clone()]), ["voter", "leader"]);
@@ -507,7 +549,9 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
         let mut members = cluster();
         assert_eq!(slow_disk(&members[0], &members), None);
         let slow = members[0].own.as_mut().unwrap();
-        (slow.sync_us, slow.heartbeat_ms, slow.heartbeat_ms_least) = (Some(90_000), 150, 180);
+        slow.sync_us = Some(90_000);
+        slow.heartbeat_ms = 150;
+        slow.heartbeat_ms_least = 180;
         let warning = slow_disk(&members[0], &members).unwrap();
         assert!(warning.contains("1 (node-1) takes 90ms") && warning.contains("heartbeat of 150 ms"), "{warning}");
         assert!(warning.ends_with("set --heartbeat-ms to at least 180 on every node"), "{warning}");
@@ -518,13 +562,13 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_answers() {
         let judged = |is_out_of_reach, liveness| {
             let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
-            let mut members = combine(&[answer(servers, vec![])], &BTreeMap::new());
+            let mut members = combine(&[response(servers, vec![])], &BTreeMap::new());
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)
         };
         let wanted = "The cluster works, as far as this machine can see: node-1 (1) leads, 1 of 2 nodes ready, \
                       1 alive and not reachable from here.";
-        assert_eq!(judged(true, Liveness::Alive), (true, wanted.to_owned()));
-        assert!(!judged(true, Liveness::Dead).0 && !judged(false, Liveness::Alive).0);
+        assert_eq!(judged(true, Liveness::Alive), Verdict { is_healthy: true, summary: wanted.to_owned() });
+        assert!(!judged(true, Liveness::Dead).is_healthy && !judged(false, Liveness::Alive).is_healthy);
     }
 }

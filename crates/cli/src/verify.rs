@@ -38,14 +38,17 @@ pub fn run(args: Verify, format: Output) -> Exit {
     {
         report.damaged_files.push((path, what));
     }
+
     let compared: Vec<_> = args.compare.into_iter().map(|other| compare(&root, other)).collect::<Result<_, _>>()?;
     let is_tail_lost = is_tail_lost(&root);
-    let text = as_text(&report, is_tail_lost) + &*compared.iter().map(compared_text).collect::<String>();
+    let mut text = as_text(&report, is_tail_lost);
+    text.extend(compared.iter().map(compared_text));
+
     let mut shown = as_json(&report);
     shown["tail_lost"] = is_tail_lost.into();
     shown["compared"] = compared.iter().map(compared_json).collect();
     let done = output::result(format, &shown, &text)?;
-    let is_sound = report.is_sound() && compared.iter().all(|(_, comparison)| comparison.is_same());
+    let is_sound = report.is_sound() && compared.iter().all(|other| other.comparison.is_same());
     Ok(if is_sound { done } else { ExitCode::from(DAMAGED) })
 }
 
@@ -53,31 +56,41 @@ fn not_checked(dir: &Path, why: impl Display) -> Failure {
     Failure::usage(format!("{} was not checked: {why}", dir.display()))
 }
 
+/// The result of one `--compare`.
+struct Compared {
+    dir: PathBuf,
+    comparison: Comparison,
+}
+
 /// Compares the entries of the two logs.
-fn compare(root: &Path, other: PathBuf) -> Result<(PathBuf, Comparison), Failure> {
+fn compare(root: &Path, other: PathBuf) -> Result<Compared, Failure> {
     let disk = RealDisk::new();
-    let _locks = (lock(&disk, root)?, lock(&disk, &other)?);
+    let _own_lock = lock(&disk, root)?;
+    let _other_lock = lock(&disk, &other)?;
     let cluster_of = |dir: &Path| match DataDir::read_identity(&disk, dir) {
         Ok(identity) => Ok(identity.unwrap_or_default().cluster_id),
         Err(error) => Err(not_checked(dir, error)),
     };
-    let (own, theirs) = (cluster_of(root)?, cluster_of(&other)?);
+    let own = cluster_of(root)?;
+    let theirs = cluster_of(&other)?;
     if own != theirs {
         let why = format!("it belongs to the cluster {theirs:032x}, and {} to {own:032x}", root.display());
         return Err(not_checked(&other, why));
     }
+
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let comparison = seedlog_log::compare(&disk, &DataDir::group_dir_of(root), &DataDir::group_dir_of(&other));
     let comparison = comparison.map_err(|error| not_checked(&other, error))?;
-    Ok((other, comparison))
+    Ok(Compared { dir: other, comparison })
 }
 
 fn lock(disk: &RealDisk, root: &Path) -> Result<Box<dyn Lock>, Failure> {
     stopped::lock(disk, root).map_err(|why| not_checked(root, why))
 }
 
-fn compared_text((dir, comparison): &(PathBuf, Comparison)) -> String {
-    let (dir, Comparison { compared, differs, .. }) = (dir.display(), comparison);
+fn compared_text(Compared { dir, comparison }: &Compared) -> String {
+    let dir = dir.display();
+    let Comparison { compared, differs, .. } = comparison;
     let shown = |id: Option<EntryId>| id.map_or("missing".to_owned(), |id| id.to_string());
     let differs = differs.map(|Difference { index, one, other }| {
         format!("from index {index} on, where this log has entry {} and the other has {}", shown(one), shown(other))
@@ -97,7 +110,7 @@ fn compared_text((dir, comparison): &(PathBuf, Comparison)) -> String {
     }
 }
 
-fn compared_json((dir, comparison): &(PathBuf, Comparison)) -> Value {
+fn compared_json(Compared { dir, comparison }: &Compared) -> Value {
     let id = |id: Option<EntryId>| id.map(|id| json!({ "term": id.term, "index": id.index }));
     json!({
         "dir": dir.display().to_string(),
@@ -153,6 +166,7 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
             segment.bytes,
         );
     }
+
     if let Some(torn) = &report.torn {
         let _ = writeln!(
             out,
@@ -167,12 +181,15 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
         out += "INCOMPLETE: this node lost the end of its log, and had not got the entries again when it stopped. It \
                 may lack acknowledged records.\n";
     }
+
     for damage in &report.damage {
         let _ = writeln!(out, "DAMAGE: {damage}");
     }
+
     for (file, what) in &report.damaged_files {
         let _ = writeln!(out, "DAMAGE: {}: {what}", file.display());
     }
+
     let found = report.damage.len() + report.damaged_files.len();
     let _ = match found {
         0 => writeln!(out, "sound: no damage in {}", output::counted(report.segments.len() as u64, "segment")),

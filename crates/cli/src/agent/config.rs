@@ -26,7 +26,8 @@ impl Settings {
             return Err(BadSetting::OutOfRange { message, from: self.memory.from.clone() });
         }
         Budget::new(self.memory.value.0).ok_or_else(|| {
-            let (given, least) = (&self.memory.value, Size(Budget::MIN.bytes() as u64));
+            let given = &self.memory.value;
+            let least = Size(Budget::MIN.bytes() as u64);
             let message = format!("memory is {given}, and a node and its container need at least {least}");
             BadSetting::OutOfRange { message, from: self.memory.from.clone() }
         })
@@ -43,16 +44,8 @@ impl Settings {
             Some(http) => Some(resolved("http-addr", http, &self.http_addr.from).await?),
             None => None,
         };
-        if !self.insecure.value && !self.security().has_tls() {
-            let grpc = ("gRPC", Some(rpc_addr), "--bind-addr 127.0.0.1:8401", &self.bind_addr.from);
-            let http = ("HTTP", http_addr, "--http-addr 127.0.0.1:8080 (or `none`)", &self.http_addr.from);
-            for (what, addr, loopback, from) in [grpc, http] {
-                // ::ffff:127.0.0.1 is loopback too.
-                if let Some(addr) = addr.filter(|addr| !addr.ip().to_canonical().is_loopback()) {
-                    return Err(BadSetting::Exposed { what, addr, loopback, from: from.clone() });
-                }
-            }
-        }
+        self.check_not_exposed(rpc_addr, http_addr)?;
+
         let mut config = Config::new(data_dir, rpc_addr);
         config.http_addr = http_addr;
         config.node_name = self.node_name.value.clone();
@@ -63,12 +56,14 @@ impl Settings {
         config.auto_create_topics = self.auto_create_topics.value;
         config.kafka_partitions = self.kafka_partitions.value;
         config.group_retention = Duration::from_millis(self.group_retention.value.0);
+
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
         self.gossip(&mut config).await?;
         config.client_addrs = self.client_addrs(&config);
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
+
         config.limits.record_bytes_max = bytes(&self.record_bytes_max);
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
@@ -79,12 +74,43 @@ impl Settings {
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
         config.scrub_bytes_per_s = self.scrub_rate.value.0;
-        let Err(bad) = config.check() else { return self.check_segments_fit().map(|()| config) };
-        let name = bad.name().replace('_', "-");
+
+        config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
+        self.check_segments_fit()?;
+        Ok(config)
+    }
+
+    /// Without TLS or `--insecure`, a node may listen only on loopback.
+    fn check_not_exposed(&self, rpc_addr: SocketAddr, http_addr: Option<SocketAddr>) -> Result<(), BadSetting> {
+        if self.insecure.value || self.security().has_tls() {
+            return Ok(());
+        }
+
+        // ::ffff:127.0.0.1 is loopback too.
+        let is_exposed = |addr: &SocketAddr| !addr.ip().to_canonical().is_loopback();
+        if is_exposed(&rpc_addr) {
+            let loopback = "--bind-addr 127.0.0.1:8401";
+            let from = self.bind_addr.from.clone();
+            return Err(BadSetting::Exposed { what: "gRPC", addr: rpc_addr, loopback, from });
+        }
+        if let Some(addr) = http_addr.filter(is_exposed) {
+            let loopback = "--http-addr 127.0.0.1:8080 (or `none`)";
+            let from = self.http_addr.from.clone();
+            return Err(BadSetting::Exposed { what: "HTTP", addr, loopback, from });
+        }
+        Ok(())
+    }
+
+    /// Rewords an error about a field of [`Config`] in terms of settings, and adds the source of the value.
+    fn out_of_range(&self, field: &str, mut message: String) -> BadSetting {
+        for name in names() {
+            message = message.replace(&name.replace('-', "_"), name);
+        }
+
+        let name = field.replace('_', "-");
         let shown = self.shown.iter().find(|shown| shown.name == name);
         let from = shown.map_or(Source::Default, |shown| shown.from.clone());
-        let message = names().fold(bad.to_string(), |message, name| message.replace(&name.replace('-', "_"), name));
-        Err(BadSetting::OutOfRange { message, from })
+        BadSetting::OutOfRange { message, from }
     }
 
     /// Only the default size of a segment grows with the checkpoints.
@@ -93,12 +119,15 @@ impl Settings {
             return Ok(self.segment_bytes_max.value.0);
         }
         let budget = self.budget()?;
-        Ok(budget.segment_bytes().min(budget.for_state() as u64 / 16).min(file_bytes_max().unwrap_or(u64::MAX)))
+        let memory_limit = budget.segment_bytes().min(budget.for_state() as u64 / 16);
+        let file_limit = file_bytes_max().unwrap_or(u64::MAX);
+        Ok(memory_limit.min(file_limit))
     }
 
     /// A start and a repair hold up to two segments in memory.
     fn check_segments_fit(&self) -> Result<(), BadSetting> {
-        let (segment, memory) = (&self.segment_bytes_max, &self.memory.value);
+        let segment = &self.segment_bytes_max;
+        let memory = &self.memory.value;
         if segment.value.0 <= self.budget()?.segment_bytes() {
             return Ok(());
         }
@@ -111,9 +140,11 @@ impl Settings {
 
     /// Sets where gossip listens, and the address at which other nodes reach this node.
     async fn gossip(&self, config: &mut Config) -> Result<(), BadSetting> {
-        let (bind, from) = (&self.bind_addr.value, &self.bind_addr.from);
+        let bind = &self.bind_addr.value;
+        let from = &self.bind_addr.from;
         let listens = resolved("bind-addr", bind, from).await?;
         config.gossip_addr = Some(listens);
+
         let at = |host: &str, port| HostPort { host: host.to_owned(), port };
         if let Some(ip) = &self.advertise_ip {
             config.gossip_advertised = Some(ip.value);
@@ -121,6 +152,7 @@ impl Settings {
             config.rpc_advertised = Some(host.unwrap_or_else(|| ip.value.to_string()));
             return Ok(());
         }
+
         let (host, from) = match &self.advertise_host {
             Some(host) => (host.value.clone(), &host.from),
             // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
@@ -132,8 +164,10 @@ impl Settings {
             }
             None => return Ok(()),
         };
+
         // Gossip needs an IP address. For gRPC the peers look the name up at each connection.
-        config.gossip_advertised = Some(resolved("advertise-host", &at(&host, bind.port), from).await?.ip());
+        let advertised = resolved("advertise-host", &at(&host, bind.port), from).await?;
+        config.gossip_advertised = Some(advertised.ip());
         config.rpc_advertised = Some(host);
         Ok(())
     }
@@ -147,7 +181,10 @@ impl Settings {
         let has_address = self.advertise_host.is_some() || self.advertise_ip.is_some();
         let is_published =
             !has_address && config.rpc_addr.ip().is_unspecified() && config.join.is_empty() && is_in_container();
-        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok().filter(|_| is_published)
+        if !is_published {
+            return None;
+        }
+        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok()
     }
 
     /// The names by which clients reach HTTP.
@@ -175,7 +212,7 @@ impl Settings {
 
 async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
     let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
-    // A slow name service may still answer, so the lookup has no time limit.
+    // A slow resolver may still respond, so the lookup has no time limit.
     let mut lookup = std::pin::pin!(addr.resolve());
     loop {
         match clock::timeout(LOOKUP_WARN_EVERY, &mut lookup).await {

@@ -1,6 +1,6 @@
 //! Reads the configuration file into names and values. `layers.rs` checks them.
 
-// These rules are for the log's files. The configuration file is the user's.
+// These lints are for the log's files. The configuration file is the user's.
 #![allow(clippy::disallowed_methods)]
 
 use super::error::BadSetting;
@@ -36,6 +36,7 @@ impl File {
             Some("toml") => toml::from_str(&read()?).map_err(|it| unparseable("TOML", it.to_string()))?,
             _ => return Err(BadSetting::Extension { path: path.to_owned() }),
         };
+
         let found = match whole {
             Json::Object(values) => {
                 return Ok(File { path: path.to_owned(), values: values.into_iter().collect() });

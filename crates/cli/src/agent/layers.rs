@@ -80,6 +80,7 @@ impl<'a> Layers<'a> {
             let value = T::from_file(value).ok_or_else(|| wrong::<T>(name, &value.to_string(), from.clone()))?;
             set = Some(Set { value, from });
         }
+
         let from = source_of(self.matches, name);
         if let Some(given) = given
             && (from != Source::Default || set.is_none())
@@ -87,6 +88,7 @@ impl<'a> Layers<'a> {
             let value = T::from_text(&given).ok_or_else(|| wrong::<T>(name, &format!("{given:?}"), from.clone()))?;
             set = Some(Set { value, from });
         }
+
         self.shown.push(Shown {
             name,
             value: set.as_ref().map(|set| (set.value.shown(), set.value.written())),

@@ -30,7 +30,8 @@ pub use settings::{ALL, Settings, machine_name};
 use std::path::Path;
 use std::time::Duration;
 
-/// A single node leads within a second. The command logs a warning each time this time has passed without a leader.
+/// A single node becomes the leader within a second. The command logs a warning each time this time has passed without
+/// a leader.
 const WARN_EVERY: Duration = Duration::from_secs(30);
 
 impl From<BadSetting> for Failure {
@@ -56,11 +57,14 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
         config = resolved_config(&settings) => config?,
         () = signals.next() => return node::not_started(leaves),
     };
+
     let telemetry = settings.telemetry().start(&mut config).await?;
     let node = Node::new(&config, Some(&settings.security()))?;
     let running = Running::start(node, print::settings(&settings.shown), logs);
     config.program = Some(running.clone());
-    let (data_dir, node_name) = (config.data_dir.clone(), config.node_name.clone());
+
+    let data_dir = config.data_dir.clone();
+    let node_name = config.node_name.clone();
     let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
     let started = node::start(config, &mut signals).await.map_err(|error| match &error {
         StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.of_listener(what))),
@@ -68,11 +72,13 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
         _ => error.into(),
     });
     let Some(agent) = started? else { return node::not_started(leaves) };
+
     running.watch_files();
-    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready)).await
+    let serving = node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready);
+    telemetry.during(&agent, serving).await
 }
 
-/// The node's configuration. Waits for host names that do not resolve yet: at boot, the name service may be late.
+/// The node's configuration. Waits for host names that do not resolve yet: at boot, the resolver may be late.
 async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
     let mut next_warning = clock::now();
     loop {
@@ -90,7 +96,8 @@ async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
 }
 
 fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) -> Result<(), Failure> {
-    let (node_id, cluster_id) = (agent.identity().node_id, agent.identity().cluster_id);
+    let node_id = agent.identity().node_id;
+    let cluster_id = agent.identity().cluster_id;
     if format == Output::Json {
         let ready = json!({
             "rpc_addr": agent.rpc_addr().to_string(),
@@ -104,7 +111,8 @@ fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) 
         output::json(&ready)?;
     } else {
         let http = agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}"));
-        let (rpc, dir) = (agent.rpc_addr(), data_dir.display());
+        let rpc = agent.rpc_addr();
+        let dir = data_dir.display();
         print_message("INFO", format_args!("ready: {node_name} serves gRPC and Kafka {rpc}{http}; data in {dir}"));
     }
     Ok(())

@@ -76,7 +76,7 @@ impl Security {
         Security { files: [cert, key, ca, model, policy, gossip], peer }
     }
 
-    /// Whether a setting other than the keys of gossip is there.
+    /// Whether any security setting other than the gossip key is set.
     pub fn has_tls(&self) -> bool {
         self.given().next().is_some()
     }
@@ -85,7 +85,7 @@ impl Security {
         self.files[..5].iter().chain(&self.peer).flatten()
     }
 
-    /// Reads the files and puts their content into force. The node follows later changes of the files.
+    /// Loads the files into `config`. The node reloads them when they change.
     ///
     /// # Errors
     /// If a file is missing or cannot be used.
@@ -95,18 +95,24 @@ impl Security {
             let keys = watch_gossip_keys(disk.clone(), absolute(file)?).await;
             config.gossip_keys = keys.map_err(|error| BadSetting::GossipKeys { error, from: file.from.clone() })?;
         }
+
         let Some(Certificates { server, to_peers }) = self.certificates()? else { return Ok(()) };
         let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
         let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
         let acl = Acl::open(disk.clone(), Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
+
         let outside = config.client_addrs.as_ref().and_then(|addrs| addrs.of(&config.node_name));
-        let hosts = (config.rpc_host(), outside.and_then(|addr| addr.parse().ok()).map(|addr: HostPort| addr.host));
+        let outside: Option<HostPort> = outside.and_then(|addr| addr.parse().ok());
+        let hosts = (config.rpc_host(), outside.map(|addr| addr.host));
         config.tls = Some(ServerTls::open(disk, server, hosts, subject_of, only_nodes(acl.clone())).await?);
-        config.dialer = Dialer::with_tls(ClientTls::load(own)?.only_to(only_nodes(acl.clone())).followed());
+
+        let peer_tls = ClientTls::load(own)?.only_to(only_nodes(acl.clone()));
+        config.dialer = Dialer::with_tls(peer_tls.followed());
         config.acl = Some(acl);
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
             tracing::error!("the server certificate {fault}, so seedlog's clients and nodes cannot connect");
         }
+
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);
             if expires_ms < clock::wall_ms() as i64 {
@@ -126,6 +132,7 @@ impl Security {
             let missing = NAMES.iter().zip(&self.files).filter(|(_, file)| file.is_none()).map(|(name, _)| *name);
             return Err(BadSetting::HalfSecured { from: given.from.clone(), missing: missing.collect() });
         };
+
         let own = TlsFiles { cert: absolute(cert)?, key: absolute(key)? };
         let [peer_cert, peer_key, peer_ca] = &self.peer;
         let peer_ca = absolute(peer_ca.as_ref().unwrap_or(ca))?;
@@ -149,8 +156,10 @@ fn absolute(file: &Set<PathBuf>) -> Result<PathBuf, BadSetting> {
 fn only_nodes(acl: Acl) -> Accepts {
     Arc::new(move |certificate| {
         let identity = Identity::of_certificate(certificate).map_err(|error| error.to_string())?;
-        let refused = || format!("the access control list does not allow {:?} the action peer", identity.subject());
-        acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER).then_some(()).ok_or_else(refused)
+        if acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER) {
+            return Ok(());
+        }
+        Err(format!("the access control list does not allow {:?} the action peer", identity.subject()))
     })
 }
 

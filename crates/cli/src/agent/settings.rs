@@ -123,13 +123,17 @@ impl Settings {
     pub fn read(matches: &ArgMatches) -> Result<Settings, BadSetting> {
         let path = matches.get_one::<String>("config-file");
         let file = path.map(|path| File::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
-        let mut settings = Settings::of_layers(Layers::new(matches, file, &names().collect::<Vec<_>>())?)?;
+        let names: Vec<&str> = names().collect();
+        let layers = Layers::new(matches, file, &names)?;
+        let mut settings = Settings::of_layers(layers)?;
         let budget = Budget::new(settings.memory.value.0).unwrap_or(Budget::MIN);
-        let (segment, most) = (&mut settings.segment_bytes_max, Size(budget.segment_bytes()));
+        let segment = &mut settings.segment_bytes_max;
+        let most = Size(budget.segment_bytes());
         if segment.from == Source::Default && segment.value > most {
             segment.value = most;
-            let shown = settings.shown.iter_mut().filter(|shown| shown.name == "segment-bytes-max");
-            shown.for_each(|shown| shown.value = Some((most.shown(), most.written())));
+            if let Some(shown) = settings.shown.iter_mut().find(|shown| shown.name == "segment-bytes-max") {
+                shown.value = Some((most.shown(), most.written()));
+            }
         }
         Ok(settings)
     }

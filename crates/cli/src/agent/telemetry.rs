@@ -73,15 +73,17 @@ impl Settings {
     /// If the files of `--debug-dir` cannot be created.
     pub async fn start(self, config: &mut Config) -> Result<Telemetry, BadSetting> {
         let Settings { collector, sampling, debug_dir } = self;
-        let (traces, metrics) = match &debug_dir {
+        let files = match &debug_dir {
             Some(dir) => Some(create(dir).await?),
             None => None,
-        }
-        .unzip();
+        };
+
+        let (traces, metrics) = files.unzip();
         if collector.is_none() && traces.is_none() {
             return Ok(Telemetry { exporter: None, metrics });
         }
-        // The files have every call, also if its client asks for no trace.
+
+        // The files have every call, even if its client asks for no trace.
         let all = Sampling { ratio: Ratio::ALL, slow: Duration::ZERO };
         let (tracer, spans) = Tracer::new(if traces.is_some() { all } else { sampling });
         config.tracer = tracer.clone();
@@ -110,7 +112,7 @@ impl Telemetry {
         ended
     }
 
-    /// Writes the metrics to their file again and again.
+    /// Writes the metrics to their file repeatedly.
     async fn write_metrics(&mut self, agent: &Agent) -> Infallible {
         while self.metrics.is_some() {
             self.write_once(agent).await;

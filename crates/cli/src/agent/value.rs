@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// What a file may have for a value. Text is no number, and a number is no text.
+/// The value types that a configuration file accepts. Strings and numbers are not converted into each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Text,

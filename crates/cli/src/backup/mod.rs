@@ -43,21 +43,25 @@ pub async fn run(args: Backup, format: Output) -> Exit {
     if let Some(missing) = parent.filter(|dir| dir.join(".").try_exists().is_ok_and(|exists| !exists)) {
         return Err(Failure::usage(format!("{} does not exist: mount or create it first", missing.display())));
     }
+
     let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, &client, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });
+
     let taken = taken.await.map_err(|error| match error {
         Error::Call(error) => Failure::call(&addr, error),
         error => Failure::new(error),
     })?;
     bar.finish_and_clear();
+
     let Taken { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
     if missed_records > 0 {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
     }
+
     let as_json = json!({
         "cluster_id": cluster_id,
         "topics": report::topics_json(&topics),
@@ -67,11 +71,15 @@ pub async fn run(args: Backup, format: Output) -> Exit {
         "missed": report::offsets_json(&missed),
         "confirmed": is_confirmed,
     });
+
     let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
     let done = output::change(format, &as_json, &text)?;
-    let unconfirmed =
-        || format!("{addr} finds no leader, so the backup may lack acknowledged records; ask another node");
-    if is_confirmed { Ok(done) } else { Err(Failure::new(unconfirmed())) }
+    if !is_confirmed {
+        return Err(Failure::new(format!(
+            "{addr} finds no leader, so the backup may lack acknowledged records; ask another node"
+        )));
+    }
+    Ok(done)
 }
 
 fn is_bucket(target: &str) -> bool {

@@ -7,7 +7,7 @@ use seedlog_log::{PartitionState, TopicInfo};
 use serde_json::{Value, json};
 use std::ops::Range;
 
-/// A warning names at most so many partitions.
+/// A warning names at most this many partitions.
 const NAMED_MAX: usize = 10;
 
 pub fn range_json(range: &Range<u64>) -> Value {
@@ -36,7 +36,10 @@ pub fn topics_table(topics: &[TopicInfo]) -> String {
 }
 
 pub fn offsets_json(all: &[Offsets]) -> Value {
-    let one = |Offsets { topic, partition, range }: &Offsets| json!({ "topic": topic, "partition": partition, "first_offset": range.start, "next_offset": range.end });
+    let one = |offsets: &Offsets| {
+        let Offsets { topic, partition, range } = offsets;
+        json!({ "topic": topic, "partition": partition, "first_offset": range.start, "next_offset": range.end })
+    };
     all.iter().map(one).collect()
 }
 

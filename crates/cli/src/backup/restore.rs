@@ -70,14 +70,8 @@ pub struct Restore {
 pub async fn run(args: Restore, format: Output) -> Exit {
     let mut target = super::target(&args.target)?;
     let dir = crate::local_path::absolute(&args.data_dir, "a local directory")?;
-    let time = args.until_time.map(|time| {
-        // No record is from before 1970.
-        Until::Time(u64::try_from(time.since_1970_ms(clock::wall_ms())).unwrap_or_default())
-    });
-    let topic = args.topic.unwrap_or_else(|| DEFAULT_TOPIC.to_owned());
-    let offset = args.until_offset.map(|offset| Until::Offset { topic, partition: args.partition, offset });
-    let until = offset.or(time).or(args.until_deletion.map(Until::Deletion));
-    let mut plan = plan(&mut target, until).await.map_err(Failure::new)?;
+
+    let mut plan = plan(&mut target, until(&args)).await.map_err(Failure::new)?;
     if args.without_retention {
         plan.remove_retention();
     }
@@ -90,32 +84,19 @@ pub async fn run(args: Restore, format: Output) -> Exit {
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let begun = blocking({
-        let (disk, dir) = (disk.clone(), dir.clone());
+        let disk = disk.clone();
+        let dir = dir.clone();
         move || begin(&disk, &dir)
     });
+
     let new = begun.await?;
     let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| new_dir::incomplete(&dir, error))?;
     let name = args.node_name.unwrap_or_else(machine_name);
     // The node knows its address when it starts.
     let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
-    let Restored { cluster_id: old, topics, lacking, ends_early, time_ms } = restored;
-    if ends_early {
-        let result = "the deleted topic has all of its records, but other topics lack what happened later";
-        print_message("WARN", format_args!("the log ends before a gap of the backup, not at the deletion: {result}"));
-    }
-    if !lacking.is_empty() {
-        report::warn("the restored log lacks records that the cluster had at that time:", &lacking);
-    } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
-        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has. The \
-                    trim has the time of the leader's clock";
-        print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
-    }
-    let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
-    if limited > 0 {
-        let what = "the new cluster applies it at once, and may delete restored records; see --without-retention";
-        print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
-    }
+    print_warnings(&restored);
+    let Restored { cluster_id: old, topics, lacking, time_ms, .. } = restored;
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
@@ -125,6 +106,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         "lacking": report::offsets_json(&lacking),
         "last_time_ms": time_ms,
     });
+
     let text = format!(
         "{}restored these records, up to {}\n\
          start the first node of the new cluster: seedlog agent --data-dir {}\n",
@@ -135,7 +117,42 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     output::change(format, &as_json, &text)
 }
 
+/// The point in time that the `--until` flags select.
+fn until(args: &Restore) -> Option<Until> {
+    if let Some(offset) = args.until_offset {
+        let topic = args.topic.as_deref().unwrap_or(DEFAULT_TOPIC).to_owned();
+        return Some(Until::Offset { topic, partition: args.partition, offset });
+    }
+    if let Some(time) = args.until_time {
+        let ms = time.unix_ms(clock::wall_ms());
+        // No record is from before 1970.
+        return Some(Until::Time(u64::try_from(ms).unwrap_or_default()));
+    }
+    args.until_deletion.clone().map(Until::Deletion)
+}
+
 fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
     new_dir::check(&**disk, dir).map_err(Failure::new)?;
     NewCluster::begin(disk, dir).map_err(Failure::new)
+}
+
+fn print_warnings(restored: &Restored) {
+    let Restored { topics, lacking, ends_early, .. } = restored;
+    if *ends_early {
+        let result = "the deleted topic has all of its records, but other topics lack what happened later";
+        print_message("WARN", format_args!("the log ends before a gap of the backup, not at the deletion: {result}"));
+    }
+    if !lacking.is_empty() {
+        report::warn("the restored log lacks records that the cluster had at that time:", lacking);
+    } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
+        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has. The \
+                    trim has the time of the leader's clock";
+        print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
+    }
+
+    let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
+    if limited > 0 {
+        let what = "the new cluster applies it at once, and may delete restored records; see --without-retention";
+        print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
+    }
 }

@@ -32,6 +32,7 @@ pub async fn run(args: VerifyBackup, format: Output) -> Exit {
         "chunks": chunks,
         "bytes": bytes,
     });
+
     let text = format!(
         "sound: {bytes} bytes in {}\n\
          taken    {}\n\

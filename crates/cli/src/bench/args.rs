@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Concurrent calls on one connection.
 pub const CALLS_MAX: u32 = 1024;
-/// Records of the client library without an answer.
+/// Records of the client library without a response.
 const IN_FLIGHT_MAX: i64 = 64 << 10;
 /// Records in one message of a consume stream.
 const BATCH_MAX: i64 = 32 << 10;
@@ -132,9 +132,12 @@ impl Bench {
                 Mode::Consume => 1024,
             }),
         };
-        if let (false, Some(batch)) = (matches!(self.mode, Mode::Batch | Mode::Consume), self.batch) {
+        if let Some(batch) = self.batch
+            && !matches!(self.mode, Mode::Batch | Mode::Consume)
+        {
             return Err(Failure::usage(format!("--batch {batch} needs --mode batch or --mode consume")));
         }
+
         let is_shared = matches!(self.mode, Mode::Callers | Mode::Producer);
         if !is_shared && shape.in_flight > CALLS_MAX {
             let in_flight = shape.in_flight;
@@ -143,7 +146,9 @@ impl Bench {
             );
             return Err(Failure::usage(why));
         }
-        let (records, size) = (shape.records_per_request(), self.size);
+
+        let records = shape.records_per_request();
+        let size = self.size;
         let bytes = u128::from(records) * size as u128;
         if bytes > MESSAGE_BYTES_MAX as u128 {
             return Err(Failure::usage(format!(

@@ -25,11 +25,11 @@ pub struct Budget {
 
 impl Budget {
     /// Starts now.
-    pub fn new(until: Until, records_a_call: u32) -> Budget {
+    pub fn new(until: Until, records_per_call: u32) -> Budget {
         let started = clock::now();
         let (deadline, calls) = match until {
             Until::Elapsed(duration) => (Some(started + duration), u64::MAX),
-            Until::Records(records) => (None, records.div_ceil(u64::from(records_a_call))),
+            Until::Records(records) => (None, records.div_ceil(u64::from(records_per_call))),
         };
         Budget { started, deadline, calls_left: AtomicU64::new(calls), pace: None, records_done: AtomicU64::new(0) }
     }
@@ -59,7 +59,7 @@ impl Budget {
         self.calls_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()
     }
 
-    /// Allows no further calls. Open calls go on.
+    /// Allows no further calls. Open calls continue.
     pub fn stop(&self) {
         self.calls_left.store(0, Ordering::Relaxed);
     }

@@ -35,7 +35,7 @@ impl Recorder {
         self.value_bytes += other.value_bytes;
     }
 
-    /// `elapsed` is from before the first call to after the last answer.
+    /// `elapsed` is from before the first call to after the last response.
     pub fn figures(&self, elapsed: Duration) -> Figures {
         let seconds = elapsed.as_secs_f64().max(1e-9);
         let us = |quantile| self.latency_ns.value_at_quantile(quantile) as f64 / 1e3;
@@ -74,6 +74,7 @@ pub fn table(shape: &Shape, figures: &Figures) -> String {
         Mode::Batch => format!("one acknowledged batch of {} records", shape.batch_records),
         Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream => "one acknowledged record".to_owned(),
     };
+
     let heads = ["records/s", "MB/s", "p50", "p99", "p99.9", "max"];
     let cells = [
         format!("{:.0}", figures.records_per_s),
@@ -83,6 +84,7 @@ pub fn table(shape: &Shape, figures: &Figures) -> String {
         latency(figures.p99_9_us),
         latency(figures.max_us),
     ];
+
     let row = |cells: [&str; 6]| cells.map(|cell| format!("{cell:>10}")).join("  ");
     format!(
         "{}\n{}\n{} records in {:.2} s, {} in flight; a latency is that of {call}\n",
@@ -108,7 +110,8 @@ mod tests {
 
     #[test]
     fn rates_and_quantiles_are_of_all_tasks_together() {
-        let (mut one, mut other) = (Recorder::new(), Recorder::new());
+        let mut one = Recorder::new();
+        let mut other = Recorder::new();
         for ms in 1..=50 {
             one.call(Duration::from_millis(ms), 2, 2000);
             other.call(Duration::from_millis(50 + ms), 2, 2000);

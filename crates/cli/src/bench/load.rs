@@ -19,20 +19,20 @@ pub struct Clients {
     pub partitions: Arc<[Partition]>,
 }
 
-/// Makes calls until the budget is used up, and returns when all are answered. Ends at the first failure.
+/// Makes calls until the budget is used up, and returns when all have completed. Ends at the first failure.
 pub async fn load(clients: &Clients, shape: Shape, budget: &Arc<Budget>) -> Result<Recorder, Error> {
     let Clients { node: client, cluster, partitions } = clients;
     let record = Record { value: value(shape.size_bytes), ..Record::default() };
     match shape.mode {
         Mode::Callers | Mode::Unary => {
-            side_by_side(shape.in_flight, budget, |budget| caller(clients.clone(), shape.mode, record.clone(), budget))
+            concurrently(shape.in_flight, budget, |budget| caller(clients.clone(), shape.mode, record.clone(), budget))
                 .await
         }
         Mode::Producer => producer(cluster, shape, record, budget.clone()).await,
         Mode::Stream | Mode::Batch => stream(client, partitions.len() as u32, shape, record, budget.clone()).await,
         Mode::Consume => {
             let batch = u64::from(shape.batch_records);
-            side_by_side(shape.in_flight, budget, |budget| tail(client.clone(), partitions.clone(), batch, budget))
+            concurrently(shape.in_flight, budget, |budget| tail(client.clone(), partitions.clone(), batch, budget))
                 .await
         }
     }
@@ -43,16 +43,18 @@ fn value(bytes: usize) -> Bytes {
     (0..bytes as u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
 }
 
-async fn side_by_side<F>(tasks: u32, budget: &Arc<Budget>, task: impl Fn(Arc<Budget>) -> F) -> Result<Recorder, Error>
+async fn concurrently<F>(tasks: u32, budget: &Arc<Budget>, task: impl Fn(Arc<Budget>) -> F) -> Result<Recorder, Error>
 where
     F: Future<Output = Result<Recorder, Error>> + Send + 'static,
 {
     let tasks: Vec<_> = (0..tasks)
         .map(|_| {
-            let (task, budget) = (task(budget.clone()), budget.clone());
+            let task = task(budget.clone());
+            let budget = budget.clone();
             spawn(async move { task.await.inspect_err(|_| budget.stop()) })
         })
         .collect();
+
     let mut all = Recorder::new();
     for done in join_all(tasks).await {
         all.add(&done.unwrap_or(Err(Error::StreamEnded))?);
@@ -60,7 +62,7 @@ where
     Ok(all)
 }
 
-/// Appends one record after the other, and waits for each answer.
+/// Appends one record after the other, and waits for each response.
 async fn caller(clients: Clients, mode: Mode, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
     while budget.next().await {
@@ -78,9 +80,10 @@ async fn caller(clients: Clients, mode: Mode, record: Record, budget: Arc<Budget
 async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
     let producer = cluster.producer(ProducerOptions { buffer_bytes_max: usize::MAX, ..ProducerOptions::default() });
     let window = Arc::new(Semaphore::new(shape.in_flight as usize));
-    let (made, mut unanswered) = mpsc::unbounded_channel();
+    let (made, mut in_flight) = mpsc::unbounded_channel();
     let sending = spawn({
-        let (record, budget) = (record.clone(), budget.clone());
+        let record = record.clone();
+        let budget = budget.clone();
         async move {
             while let Ok(permit) = window.clone().acquire_owned().await
                 && budget.next().await
@@ -94,8 +97,9 @@ async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<B
             Ok(())
         }
     });
+
     let mut recorder = Recorder::new();
-    while let Some((called, delivery, _permit)) = unanswered.recv().await {
+    while let Some((called, delivery, _permit)) = in_flight.recv().await {
         delivery.await?;
         recorder.call(called.elapsed(), 1, record.value.len() as u64);
         budget.done(1);
@@ -115,7 +119,7 @@ async fn stream(
     let (mut sender, mut results) = client.produce_stream().await?;
     // This window limits the requests in flight. The latency of a call must not include waiting for the client.
     let window = Arc::new(Semaphore::new(shape.in_flight as usize));
-    let (made, mut unanswered) = mpsc::unbounded_channel();
+    let (made, mut in_flight) = mpsc::unbounded_channel();
     let sending = spawn({
         let budget = budget.clone();
         async move {
@@ -131,20 +135,22 @@ async fn stream(
             Ok(())
         }
     });
+
     let mut recorder = Recorder::new();
     while let Some(result) = results.next().await {
         result?;
-        let Some((made, _permit)) = unanswered.recv().await else { break };
+        let Some((made, _permit)) = in_flight.recv().await else { break };
         recorder.call(made.elapsed(), records.into(), u64::from(records) * shape.size_bytes as u64);
         budget.done(records.into());
     }
+
     match results.take_ended_idle() {
         Some(why) => Err(why),
         None => sending.await.unwrap_or(Err(Error::StreamEnded)).map(|()| recorder),
     }
 }
 
-/// Reads one partition after the other, again and again.
+/// Reads one partition after the other, repeatedly.
 async fn tail(
     client: Client,
     partitions: Arc<[Partition]>,
@@ -164,11 +170,10 @@ async fn tail(
             let records = batch.min(left);
             let mut bytes = 0;
             for _ in 0..records {
-                let record = tail
-                    .next()
-                    .await
-                    .ok_or(Error::StreamBroken { why: "the node has ended the stream".to_owned() })??;
-                bytes += record.value.len() as u64;
+                let Some(record) = tail.next().await else {
+                    return Err(Error::StreamBroken { why: "the node has ended the stream".to_owned() });
+                };
+                bytes += record?.value.len() as u64;
             }
             recorder.call(made.elapsed(), records, bytes);
             budget.done(records);

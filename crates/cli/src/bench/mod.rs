@@ -26,7 +26,7 @@ use target::OwnNode;
 const CONSUMED_RECORDS: u64 = 100_000;
 const FILL_IN_FLIGHT: u32 = 256;
 /// Long enough that a call to a slow disk is measured and does not fail.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const RESPONSE_MAX: Duration = Duration::from_secs(60);
 const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Serialize)]
@@ -55,14 +55,17 @@ pub async fn run(args: Bench, format: Output) -> Exit {
             (own.agent.rpc_addr().to_string(), Some(own))
         }
     };
+
     let file_system = own.as_ref().and_then(|own| target::file_system(own.dir.path()));
     if file_system.as_deref() == Some("tmpfs") {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }
+
     let measured = measure(&args, shape, addr, file_system, signals).await;
     if let Some(own) = own {
         own.agent.shutdown().await;
     }
+
     let report = measured?;
     let done = output::result(format, &report, &figures::table(&report.shape, &report.figures))?;
     Ok(if report.interrupted { ExitCode::from(failure::INTERRUPTED) } else { done })
@@ -79,30 +82,34 @@ async fn measure(
     let dialer = if args.addr.is_some() { args.tls.dialer()? } else { Dialer::default() };
     let cluster = ClusterOptions {
         dialer: dialer.clone(),
-        call_timeout: ANSWER_MAX,
-        try_max: ANSWER_MAX,
+        call_timeout: RESPONSE_MAX,
+        try_max: RESPONSE_MAX,
         ..ClusterOptions::default()
     };
+
     let options = Options {
         compression: seedlog_client::Compression::None,
         dialer,
-        response_timeout: ANSWER_MAX,
+        response_timeout: RESPONSE_MAX,
         // `load.rs` limits the requests in flight.
         in_flight_max: args::CALLS_MAX as usize,
         continue_on_error: false,
         tail_records_max: shape.batch_records,
     };
+
     let node = Client::connect_with(&addr, options)?.topic(&args.topic);
     let topic = seedlog_runtime::select! {
         topic = open_topic(&node, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
         () = signals.next() => return Err(nothing_measured()),
     };
     if let Some(wanted) = args.partitions.filter(|wanted| *wanted as usize != topic.partitions.len()) {
-        let (name, found) = (&topic.name, topic.partitions.len());
+        let name = &topic.name;
+        let found = topic.partitions.len();
         return Err(Failure::usage(format!(
             "--partitions {wanted}: the topic {name:?} has {found}; name a new topic with --topic"
         )));
     }
+
     let clients = Clients {
         node: node.topic_id(topic.id),
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
@@ -118,16 +125,19 @@ async fn measure(
             driver.load("trying", Until::Records(1)).await?;
         }
     }
+
     driver.rate = args.rate;
     let warm_up = driver.load("warming up", Until::Elapsed(args.warm_up)).await?;
     if warm_up.interrupted {
         return Err(nothing_measured());
     }
+
     let done = driver.load("measuring", until).await?;
     let Driver { addr, shape, .. } = driver;
     let figures = done.recorder.figures(done.elapsed);
     let warm_up_records = warm_up.recorder.figures(warm_up.elapsed).records;
-    let (topic, partitions) = (topic.name, topic.partitions.len());
+    let partitions = topic.partitions.len();
+    let topic = topic.name;
     Ok(Report { addr, file_system, topic, partitions, shape, warm_up_records, interrupted: done.interrupted, figures })
 }
 
@@ -151,7 +161,7 @@ struct Driver {
     addr: String,
     shape: Shape,
     signals: Signals,
-    /// The most records a second.
+    /// The rate limit, in records per second.
     rate: Option<u32>,
 }
 
@@ -173,10 +183,11 @@ impl Driver {
             seedlog_runtime::select! {
                 done = &mut loading => break done,
                 () = self.signals.next() => {
-                    // The second signal, or no node that answers: do not wait for the answers.
-                    if std::mem::replace(&mut interrupted, true) || budget.records_done() == 0 {
+                    // The second signal, or no node that responds: do not wait for the responses.
+                    if interrupted || budget.records_done() == 0 {
                         return Err(nothing_measured());
                     }
+                    interrupted = true;
                     budget.stop();
                 }
                 () = clock::sleep(TICK) => advance(&bar, until, &budget),
@@ -195,11 +206,13 @@ impl Driver {
             Until::Records(records) => records.min(CONSUMED_RECORDS),
             Until::Elapsed(_) => CONSUMED_RECORDS,
         };
+
         let there = self.clients.partitions.iter().map(|partition| partition.next_offset - partition.first_offset);
         let missing = wanted.saturating_sub(there.sum());
         if missing == 0 {
             return Ok(());
         }
+
         let consume = self.shape;
         self.shape = Shape { mode: Mode::Stream, batch_records: 1, in_flight: FILL_IN_FLIGHT, ..consume };
         let filled = self.load("filling the topic", Until::Records(missing)).await?;
@@ -207,6 +220,7 @@ impl Driver {
         if filled.interrupted {
             return Err(nothing_measured());
         }
+
         let topic = self.clients.node.info().await.map_err(|error| self.failure(error))?;
         self.clients.partitions = topic.partitions.into();
         Ok(())

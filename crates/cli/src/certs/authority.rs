@@ -43,7 +43,8 @@ pub struct Issued {
 }
 
 impl Issued {
-    /// Reads `NAME.pem` in `dir`. `None` if there is no such file, or if it has no certificate and the new one `is_named`.
+    /// Reads `NAME.pem` in `dir`. `None` if there is no such file, or if it has no certificate and the new one
+    /// `is_named`.
     ///
     /// # Errors
     /// If the file cannot be read or has no certificate, because a renewal would then lose its names.
@@ -69,6 +70,7 @@ impl Issued {
             hosts: names().filter_map(|name| name.parse().ok()).collect(),
             spiffe: names().find_map(|name| name.parse().ok()),
         };
+
         let seconds = parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp();
         let ms = u64::try_from(seconds).ok()? * 1000;
         Some(Issued { subject, valid_for: Age(if ms > CLOCK_MS_BEHIND_MAX { ms - CLOCK_MS_BEHIND_MAX } else { ms }) })
@@ -88,7 +90,7 @@ impl Authority {
         Ok((Authority { issuer: Issuer::new(params, key), certificate: certificate.der().to_vec(), expires_ms }, files))
     }
 
-    /// Reads the authority that is in `dir`. During a change of the CA, `ca.pem` has two; the key selects one.
+    /// Reads the authority that is in `dir`. During a CA rotation, `ca.pem` has two; the key selects one.
     pub fn read(dir: &Path) -> Result<Authority, Failure> {
         let (certificate, key) = paths(dir, CA);
         let bad = |path: &Path, why: &str| Failure::new(format!("{}: {why}", path.display()));
@@ -108,6 +110,7 @@ impl Authority {
         if !has_key(&pem) {
             return Err(bad(&key, &format!("it is not the key of {}", certificate.display())));
         }
+
         let expires_ms = parsed.validity().not_after.timestamp().max(0) as u64 * 1000;
         let issuer = Issuer::from_ca_cert_der(&pem.contents.as_slice().into(), pair);
         let issuer = issuer.map_err(|error| bad(&certificate, &error.to_string()))?;
@@ -120,12 +123,14 @@ impl Authority {
             let expires = shown(self.expires_ms as i64);
             return Err(Failure::usage(format!("--valid-for {valid_for}: the authority itself expires at {expires}")));
         }
+
         let mut params = params(&subject.name, valid_for);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if !subject.hosts.is_empty() {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
+
         params.use_authority_key_identifier_extension = true;
         let hosts = subject.hosts.iter().map(|host| host.0.clone());
         params.subject_alt_names = hosts.chain(subject.spiffe.clone().map(|id| id.0)).collect();
@@ -138,10 +143,12 @@ impl Authority {
     /// rcgen keeps only one value of each attribute of a name. No client would find the CA by the shorter name.
     fn check_is_issuer_of(&self, certificate: &[u8]) -> Result<(), Failure> {
         let parse = |der| parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(Failure::new);
-        let (own, issued) = (parse(&self.certificate)?, parse(certificate)?);
+        let own = parse(&self.certificate)?;
+        let issued = parse(certificate)?;
         if own.subject().as_raw() == issued.issuer().as_raw() {
             return Ok(());
         }
+
         Err(Failure::new(format!(
             "nothing was written: seedlog cannot sign for the authority \"{}\", because it would write this name as \
              \"{}\". Use the program that created the authority",

@@ -1,6 +1,6 @@
 //! Writes and reads the files. No file is overwritten without `--force`.
 
-// These rules are for the log's files. Certificates are the user's.
+// These lints are for the log's files. Certificates are the user's.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use crate::failure::Failure;
@@ -34,6 +34,7 @@ pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
     if let Some(file) = files.iter().find(|file| !force && is_there(&file.path)) {
         return Err(exists(&file.path));
     }
+
     // All files are complete before the first gets its name, so that a key and its certificate change almost at once.
     let written: Result<Vec<NamedTempFile>, Failure> =
         files.iter().map(|file| temporary(file).map_err(|error| cannot("write", &file.path, &error))).collect();
@@ -44,7 +45,11 @@ pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
             _ => cannot("write", path, &error.error),
         })?;
     }
-    files.iter().try_for_each(|file| sync_name(&file.path).map_err(|error| cannot("write", &file.path, &error)))
+
+    for file in files {
+        sync_name(&file.path).map_err(|error| cannot("write", &file.path, &error))?;
+    }
+    Ok(())
 }
 
 fn dir_of(path: &Path) -> &Path {

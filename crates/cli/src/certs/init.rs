@@ -66,6 +66,7 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
             old.path.display()
         )));
     }
+
     let local = ["localhost", "127.0.0.1", "::1"].map(|host| host.parse::<Host>().expect("it is a host"));
     let subject = |name: &str, hosts| Subject { name: CommonName(name.to_owned()), hosts, spiffe: None };
     let mut written: Vec<New> = ca.into();
@@ -88,6 +89,7 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
         };
         written.extend(authority.issue(dir, file, &subject, valid_for)?);
     }
+
     let gossip_key = GossipKeys::line(seedlog_runtime::rng("gossip key").random());
     let others = [
         New::secret(dir.join("gossip.key"), gossip_key + "\n"),
@@ -96,6 +98,7 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     ];
     written.extend(others.into_iter().filter(|file| !files::is_there(&file.path)));
     files::create_dir(dir)?;
+
     let is_replaced = files::is_there(&written[0].path);
     files::write(&written, *force)?;
     if is_replaced {

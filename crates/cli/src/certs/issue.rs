@@ -49,37 +49,44 @@ pub struct Issue {
 
 /// Creates the certificate and its key, and returns their paths.
 pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
-    let Issue { dir, name, host, cn, spiffe_id, valid_for, force } = args;
+    let Issue { dir, name, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is no name for a file in {}", dir.display())));
     }
+
     // Some file systems ignore the case.
     if name.eq_ignore_ascii_case(CA) || name.to_ascii_lowercase().ends_with("-key") {
         return Err(Failure::usage(format!(
             "{name}.pem is the name of the authority or of a key: choose another name"
         )));
     }
+
     let is_named = !host.is_empty() || cn.is_some();
     let issued = Issued::read(&dir, &name, is_named)?;
     let old_hosts = issued.as_ref().map(|old| old.subject.hosts.clone()).unwrap_or_default();
-    let (host, cn, spiffe_id, valid_for) = match issued {
-        None => (host, cn, spiffe_id, valid_for.unwrap_or(Age(VALID_FOR_MS))),
-        Some(Issued { subject: old, .. }) if force && old.hosts.is_empty() && !host.is_empty() => {
+    if let Some(Issued { subject: old, valid_for: old_validity }) = issued {
+        if force && old.hosts.is_empty() && !host.is_empty() {
             return Err(Failure::usage(format!(
                 "nothing was written: {name}.pem is for a client, and --host would make it a server's certificate; \
                  choose another name, or remove the file"
             )));
         }
-        Some(Issued { subject: old, valid_for: before }) => (
-            if host.is_empty() { old.hosts } else { host },
-            cn.or(Some(old.name)),
-            spiffe_id.or(old.spiffe),
-            valid_for.unwrap_or(before),
-        ),
-    };
+        if host.is_empty() {
+            host = old.hosts;
+        }
+        cn = cn.or(Some(old.name));
+        spiffe_id = spiffe_id.or(old.spiffe);
+        valid_for = valid_for.or(Some(old_validity));
+    }
+
+    let valid_for = valid_for.unwrap_or(Age(VALID_FOR_MS));
     let default = if host.is_empty() { &name } else { SERVER };
     let no_name = |why| Failure::usage(format!("{default:?} is no common name: {why}; set --cn"));
-    let cn = cn.map_or_else(|| default.parse().map_err(no_name), Ok)?;
+    let cn = match cn {
+        Some(cn) => cn,
+        None => default.parse().map_err(no_name)?,
+    };
+
     let subject = Subject { name: cn, hosts: host, spiffe: spiffe_id };
     let written = Authority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
     files::write(&written, force)?;

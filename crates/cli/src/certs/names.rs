@@ -25,6 +25,7 @@ impl FromStr for Host {
         if let Ok(ip) = given.parse::<IpAddr>() {
             return Ok(Host(SanType::IpAddress(ip)));
         }
+
         let name = given.strip_prefix("*.").unwrap_or(given);
         let is_label = |label: &str| {
             let in_labels = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';

@@ -53,7 +53,8 @@ pub fn run(args: Show, format: Output) -> Exit {
 
 fn certificates(path: &Path) -> Result<Vec<Shown>, Failure> {
     let bad = |why: String| Failure::new(format!("{}: {why}", path.display()));
-    let (mut found, mut keys) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut keys = 0;
     for pem in Pem::iter_from_buffer(files::read(path)?.as_bytes()) {
         let pem = pem.map_err(|error| bad(format!("it is not in the format PEM: {error}")))?;
         if pem.label == "CERTIFICATE" {
@@ -62,6 +63,7 @@ fn certificates(path: &Path) -> Result<Vec<Shown>, Failure> {
             keys += 1;
         }
     }
+
     if found.is_empty() && keys == 0 {
         return Err(bad("it has no certificate in the format PEM".to_owned()));
     }
@@ -71,7 +73,8 @@ fn certificates(path: &Path) -> Result<Vec<Shown>, Failure> {
 fn certificate(path: &Path, pem: &Pem) -> Result<Shown, String> {
     let parsed = pem.parse_x509().map_err(|error| format!("it has a damaged certificate: {error}"))?;
     let names = parsed.subject_alternative_name().map_err(|error| format!("it has damaged names: {error}"))?;
-    let (from, until) = (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp());
+    let from = parsed.validity().not_before.timestamp();
+    let until = parsed.validity().not_after.timestamp();
     let identity = if parsed.is_ca() { None } else { Identity::of_certificate(&pem.contents).ok() };
     Ok(Shown {
         file: path.display().to_string(),

@@ -45,6 +45,7 @@ impl FromStr for Format {
                 byte => Part::Byte(byte),
             });
         }
+
         if parts.iter().all(|part| matches!(part, Part::Byte(_))) {
             return Err("it prints no part of a record; an example: '%o %s\\n'. For JSON, use --json".to_owned());
         }
@@ -54,7 +55,16 @@ impl FromStr for Format {
 
 impl Format {
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
-        self.0.iter().try_for_each(|part| match part {
+        for part in &self.0 {
+            part.write(out, record)?;
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
+        match self {
             Part::Byte(byte) => out.write_all(&[*byte]),
             Part::Partition => write!(out, "{}", record.partition),
             Part::Offset => write!(out, "{}", record.offset),
@@ -63,11 +73,15 @@ impl Format {
             Part::KeyBytes => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len() as i64)),
             Part::Value => out.write_all(&record.value),
             Part::ValueBytes => write!(out, "{}", if record.tombstone { -1 } else { record.value.len() as i64 }),
-            Part::Headers => record.headers.iter().enumerate().try_for_each(|(nth, header)| {
-                write!(out, "{}{}=", if nth > 0 { "," } else { "" }, header.name)?;
-                out.write_all(&header.value)
-            }),
-        })
+            Part::Headers => {
+                for (nth, header) in record.headers.iter().enumerate() {
+                    let separator = if nth > 0 { "," } else { "" };
+                    write!(out, "{separator}{}=", header.name)?;
+                    out.write_all(&header.value)?;
+                }
+                Ok(())
+            }
+        }
     }
 }
 

@@ -62,7 +62,8 @@ impl InTurn {
             // A tail that has waited at the end has missed the trimmed records.
             let may_seek =
                 part.seeks_earliest && !self.has_begun && (part.end.is_some() || part.tail.offset().is_none());
-            let (partition, asked) = (part.number, part.tail.offset());
+            let partition = part.number;
+            let asked = part.tail.offset();
             match error.out_of_range() {
                 Some(kept) if may_seek && asked < Some(kept.start) => {
                     // Not an error: retention trims a busy topic all the time, so no such read would ever succeed.

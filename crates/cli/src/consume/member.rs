@@ -39,17 +39,19 @@ fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
     let start = match args.from {
         StartAt::Earliest => Start::Earliest,
         StartAt::Latest => Start::Latest,
-        StartAt::Time(moment) => Start::Time(moment.since_1970_ms(clock::wall_ms())),
+        StartAt::Time(moment) => Start::Time(moment.unix_ms(clock::wall_ms())),
         StartAt::Offset(_) | StartAt::Last(_) => {
             return Err(Failure::usage(
                 "with --group, --from takes `earliest`, `latest` or a time; `seedlog group seek` moves a group to an offset",
             ));
         }
     };
+
     let mut options = ConsumerOptions { start, ..ConsumerOptions::default() };
     if !args.strategy.is_empty() {
         options.strategies.clone_from(&args.strategy);
     }
+
     options.session_timeout = args.session_timeout.map_or(options.session_timeout, |Age(ms)| Duration::from_millis(ms));
     if options.session_timeout < Duration::from_secs(1) {
         return Err(Failure::usage(format!("--session-timeout is {:?}, expected 1s or more", options.session_timeout)));
@@ -64,15 +66,18 @@ async fn copy(
     mut stop: Stop,
     shape: &Shape,
 ) -> Result<(), Failure> {
-    let (mut records_max, mut partitions, mut is_first) = (1, Vec::new(), true);
+    let mut records_max = 1;
+    let mut partitions = Vec::new();
+    let mut is_first = true;
     let mut buffer = Vec::new();
     // With `-n 0`, the first poll stores the start of a new group.
     while (is_first || !stop.is_reached()) && (args.follow || !consumer.is_at_end()) {
         let polled = select! {
             () = signals.next() => return interrupted(args),
             polled = consumer.poll(records_max) => polled,
-            never = explain_the_wait(), if std::mem::take(&mut is_first) => match never {},
+            never = explain_the_wait(), if is_first => match never {},
         };
+        is_first = false;
         let records = polled.or_else(|failed| skipped(failed, args))?;
         let Some(first) = records.first() else {
             let before = std::mem::replace(&mut partitions, consumer.partitions());
@@ -81,24 +86,30 @@ async fn copy(
             }
             continue;
         };
-        let (admitted, rest) = records.split_at(records.iter().take_while(|record| stop.admits(record)).count());
-        rest.iter().take(1).for_each(|record| consumer.put_back(record));
-        let (began, mut is_signalled) = (clock::now(), false);
+        let admitted_count = records.iter().take_while(|record| stop.admits(record)).count();
+        let (admitted, rest) = records.split_at(admitted_count);
+        if let Some(first_unread) = rest.first() {
+            consumer.put_back(first_unread);
+        }
+        let began = clock::now();
+        let mut is_signalled = false;
         let written = select! {
             written = write(admitted, shape, &mut buffer) => written,
             () = async {
                 signals.next().await;
                 is_signalled = true;
                 clock::sleep(LAST_WRITE_MAX).await;
-            } => Ok(Reader::Gone),
+            } => Ok(Reader::Closed),
         };
-        if written != Ok(Reader::There) {
+        if written != Ok(Reader::Open) {
             consumer.put_back(first);
         }
-        match (written?, is_signalled) {
-            (_, true) => return interrupted(args),
-            (Reader::Gone, false) => return Ok(()),
-            (Reader::There, false) => {}
+        let reader = written?;
+        if is_signalled {
+            return interrupted(args);
+        }
+        if reader == Reader::Closed {
+            return Ok(());
         }
         records_max = if clock::now() - began > WRITE_TAKES_MAX { records_max.div_ceil(2) } else { 2 * records_max };
         records_max = records_max.min(RECORDS_MAX);
@@ -122,13 +133,16 @@ async fn explain_the_wait() -> Infallible {
 async fn write(records: &[Record], shape: &Shape, buffer: &mut Vec<u8>) -> Result<Reader, Failure> {
     let mut bytes = std::mem::take(buffer);
     bytes.clear();
-    output::written(records.iter().try_for_each(|record| shape.write(&mut bytes, record)))?;
-    let written;
-    (written, *buffer) = blocking(move || (output::bytes(&bytes), bytes)).await;
+    for record in records {
+        output::written(shape.write(&mut bytes, record))?;
+    }
+
+    let (written, bytes) = blocking(move || (output::bytes(&bytes), bytes)).await;
+    *buffer = bytes;
     written
 }
 
-/// A group cannot get deleted records back, so the command warns and goes on.
+/// A group cannot get deleted records back, so the command warns and continues.
 fn skipped(TailError { partition, error }: TailError, args: &Consume) -> Result<Vec<Record>, Failure> {
     match error {
         // The consumer has ended, and each further poll returns the same error.

@@ -31,6 +31,7 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     if format == Output::Json && (args.raw || args.format.is_some()) {
         return Err(Failure::usage("--output json cannot be used with --raw or --format"));
     }
+
     let addr = &args.cluster.servers.shown();
     let (cluster, _) = connect::cluster(&args.cluster).await?;
     let cluster = cluster.in_span(span).topic(&args.topic);
@@ -42,11 +43,14 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
         None => Shape::Line,
     };
     if let Some(group) = &args.group {
-        return member::run(args, &cluster, group, stop, &shape).await.map(|()| ExitCode::SUCCESS);
+        member::run(args, &cluster, group, stop, &shape).await?;
+        return Ok(ExitCode::SUCCESS);
     }
+
     let mut source = Source::open(&cluster, &args.topic, addr, args.partition, args.from, args.follow).await?;
     if args.count != Some(0) {
-        copy(&mut source, BufWriter::with_capacity(64 << 10, crate::output::stdout()?), stop, &shape).await?;
+        let out = BufWriter::with_capacity(64 << 10, crate::output::stdout()?);
+        copy(&mut source, out, stop, &shape).await?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -58,7 +62,7 @@ async fn copy(source: &mut Source, mut out: impl Write, mut stop: Stop, shape: &
         let next = match coming.as_mut().now_or_never() {
             Some(next) => next,
             None => {
-                if written(out.flush())? == Reader::Gone {
+                if written(out.flush())? == Reader::Closed {
                     return Ok(());
                 }
                 coming.await
@@ -71,7 +75,7 @@ async fn copy(source: &mut Source, mut out: impl Write, mut stop: Stop, shape: &
         if !stop.admits(&record) {
             break;
         }
-        if written(shape.write(&mut out, &record))? == Reader::Gone {
+        if written(shape.write(&mut out, &record))? == Reader::Closed {
             return Ok(());
         }
     }

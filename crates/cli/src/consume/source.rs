@@ -49,23 +49,15 @@ impl Source {
             }
             _ => cluster.info().await.map_err(failed)?,
         };
+
         let cluster = cluster.topic_id(topic.id);
         let chosen = match partition {
             Some(_) => vec![topic::partition(&topic, partition)?],
             None => topic::numbered(&topic).collect(),
         };
+
         let now_ms = clock::wall_ms();
-        let start = |&Partition { first_offset, next_offset, last_time_ms, .. }: &Partition| match from {
-            StartAt::Earliest => Start::Earliest,
-            StartAt::Latest => Start::Offset(next_offset),
-            StartAt::Offset(offset) => Start::Offset(offset),
-            StartAt::Last(count) => Start::Offset(next_offset.saturating_sub(count).max(first_offset)),
-            StartAt::Time(moment) => match moment.since_1970_ms(now_ms) {
-                // A tail with an offset notices a trim of the records that it waits for.
-                ms if last_time_ms < ms && ms <= now_ms.cast_signed() => Start::Offset(next_offset),
-                ms => Start::Time(ms),
-            },
-        };
+        let start = |partition: &Partition| start_in(partition, from, now_ms);
         // Only the topic `default` never gets more partitions.
         let needs_partition = topic.name != DEFAULT_TOPIC;
         let counted = |&(number, partition): &(u32, &Partition)| match (from, start(partition)) {
@@ -79,6 +71,7 @@ impl Source {
             }
             _ => None,
         };
+
         let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached, _warning };
         if follow && partition.is_none() && needs_partition {
             let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
@@ -97,9 +90,11 @@ impl Source {
             }
             return Ok(source(Tails::Together(Box::new(tail))));
         }
+
         let mut parts = VecDeque::new();
         for (number, partition) in chosen {
-            let (cluster, end) = (cluster.partition(number), partition.next_offset);
+            let cluster = cluster.partition(number);
+            let end = partition.next_offset;
             let start = match start(partition) {
                 start if follow => start,
                 Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
@@ -107,7 +102,8 @@ impl Source {
                 Start::Time(ms) => Start::Offset(first_since(&cluster, ms).await.map_err(failed)?.unwrap_or(end)),
                 start => start,
             };
-            let (tail, end) = (cluster.tail(start), (!follow).then_some(end));
+            let tail = cluster.tail(start);
+            let end = (!follow).then_some(end);
             parts.push_back(Part { number, tail, end, seeks_earliest: from == StartAt::Earliest });
         }
         Ok(source(Tails::InTurn(Box::new(InTurn::new(cluster, parts)))))
@@ -116,7 +112,7 @@ impl Source {
     /// Waits for the next record. `None` is the end.
     ///
     /// # Errors
-    /// If no node answers in time, or if the next record or the topic was deleted.
+    /// If no node responds in time, or if the next record or the topic was deleted.
     pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
         let next = match &mut self.tails {
             Tails::InTurn(parts) => parts.next().await,
@@ -131,19 +127,17 @@ impl Source {
     /// Tells the user how to continue.
     fn failure(&self, TailError { partition, error }: TailError) -> Failure {
         let addr = &self.addr;
-        let flags = |number: u32, offset: u64| match self.needs_partition {
-            true => format!("`-p {number} --from {offset}`"),
-            false => format!("`--from {offset}`"),
+        let flags = |number: u32, offset: u64| {
+            if self.needs_partition { format!("`-p {number} --from {offset}`") } else { format!("`--from {offset}`") }
         };
         if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
-            let trimmed = match error {
-                Error::Server(ApiError::OffsetOutOfRange { asked, .. }) if asked < kept.start => Some(asked),
-                _ => None,
+            let hint = match error {
+                Error::Server(ApiError::OffsetOutOfRange { asked, .. }) if asked < kept.start => {
+                    let flags = flags(number, kept.start);
+                    format!("; the records {asked}..{} were trimmed, and {flags} continues after them", kept.start)
+                }
+                _ => String::new(),
             };
-            let hint = trimmed.map_or_else(String::new, |next| {
-                let flags = flags(number, kept.start);
-                format!("; the records {next}..{} were trimmed, and {flags} continues after them", kept.start)
-            });
             return Failure::new(format!("{addr}: partition {number}: {error}{hint}"));
         }
         if let (Some(number), Error::OtherHistory { .. }) = (partition, &error) {
@@ -152,6 +146,7 @@ impl Source {
         if self.reached.is_empty() || matches!(error, Error::Server(ApiError::TopicDeleted { .. })) {
             return Failure::call(addr, error);
         }
+
         let flags: Vec<String> = self.reached.iter().map(|(number, offset)| flags(*number, *offset)).collect();
         let hint = match &flags[..] {
             [only] => format!("{only} continues from here"),
@@ -161,8 +156,24 @@ impl Source {
     }
 }
 
-/// Warns if a tail from `asked` on skips future records of `partition`, or without it of any partition. This runs beside
-/// the tail, because the question needs a leader and the tail may not.
+/// Translates `--from` into a position in `partition`.
+fn start_in(partition: &Partition, from: StartAt, now_ms: u64) -> Start {
+    let Partition { first_offset, next_offset, last_time_ms, .. } = *partition;
+    match from {
+        StartAt::Earliest => Start::Earliest,
+        StartAt::Latest => Start::Offset(next_offset),
+        StartAt::Offset(offset) => Start::Offset(offset),
+        StartAt::Last(count) => Start::Offset(next_offset.saturating_sub(count).max(first_offset)),
+        StartAt::Time(moment) => match moment.unix_ms(now_ms) {
+            // A tail with an offset notices a trim of the records that it waits for.
+            ms if last_time_ms < ms && ms <= now_ms.cast_signed() => Start::Offset(next_offset),
+            ms => Start::Time(ms),
+        },
+    }
+}
+
+/// Warns if a tail from `asked` on skips future records of `partition`, or without it of any partition. This runs
+/// beside the tail, because the question needs a leader and the tail may not.
 async fn warn_of_wait(cluster: Cluster, partition: Option<u32>, asked: u64) {
     let Ok(topic) = cluster.info().await else { return };
     let mut chosen = topic::numbered(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));

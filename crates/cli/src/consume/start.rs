@@ -18,20 +18,22 @@ impl FromStr for StartAt {
     type Err = String;
 
     fn from_str(given: &str) -> Result<StartAt, String> {
-        let last = given.strip_prefix('-').map(str::parse);
-        match (given, given.parse(), given.parse()) {
-            // `beginning` and `end` are kcat's words.
-            ("earliest" | "beginning" | "start", ..) => Ok(StartAt::Earliest),
-            ("latest" | "end", ..) => Ok(StartAt::Latest),
-            (_, Ok(offset), _) => Ok(StartAt::Offset(offset)),
-            (_, _, Ok(moment)) => Ok(StartAt::Time(moment)),
-            _ => last.and_then(Result::ok).map(StartAt::Last).ok_or_else(|| {
-                format!(
-                    "{given:?} is neither `earliest` (or `start`), `latest` (or `end`), an offset (0, 1, 2, ...), a number of last records \
-                 (-10) nor a time (2026-11-24T10:00:00Z, \
-                 @1764000000, -1h)"
-                )
-            }),
+        // `beginning` and `end` are kcat's words.
+        if matches!(given, "earliest" | "beginning" | "start") {
+            Ok(StartAt::Earliest)
+        } else if matches!(given, "latest" | "end") {
+            Ok(StartAt::Latest)
+        } else if let Ok(offset) = given.parse() {
+            Ok(StartAt::Offset(offset))
+        } else if let Ok(moment) = given.parse() {
+            Ok(StartAt::Time(moment))
+        } else if let Some(Ok(count)) = given.strip_prefix('-').map(str::parse) {
+            Ok(StartAt::Last(count))
+        } else {
+            Err(format!(
+                "{given:?} is neither `earliest` (or `start`), `latest` (or `end`), an offset (0, 1, 2, ...), a number \
+                 of last records (-10) nor a time (2026-11-24T10:00:00Z, @1764000000, -1h)"
+            ))
         }
     }
 }

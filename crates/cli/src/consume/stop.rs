@@ -13,7 +13,8 @@ impl Stop {
         let bytes = record.value.len() as u64;
         let admits = !self.is_reached() && (!self.has_printed || self.bytes.is_none_or(|left| bytes <= left));
         self.count = self.count.map(|left| left.saturating_sub(1));
-        (self.bytes, self.has_printed) = (self.bytes.map(|left| left.saturating_sub(bytes)), true);
+        self.bytes = self.bytes.map(|left| left.saturating_sub(bytes));
+        self.has_printed = true;
         admits
     }
 

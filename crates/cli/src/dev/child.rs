@@ -43,15 +43,18 @@ impl Child {
                 command.env_remove(name);
             }
         }
+
         if std::env::var_os(THREADS).is_none() {
             command.env(THREADS, processors.to_string());
         }
+
         command.args(place.arguments()).args(["--output", "json", "--log-format", "text"]);
         command.args(["--log", log.unwrap_or("warn")]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // In its own process group the child gets no Ctrl-C from the terminal. The parent stops it.
         command.process_group(0);
         end_with_parent(&mut command);
+
         let mut process = command.spawn().map_err(failed)?;
         let stdout = process.stdout.take().expect("it was piped");
         let stderr = process.stderr.take().expect("it was piped");
@@ -65,6 +68,7 @@ impl Child {
             lines.for_each(drop);
             let _ = events.send(Event::Closed(number));
         })));
+
         let name = place.name.clone();
         drop(spawn(blocking(move || pass_on(&name, BufReader::new(stderr)))));
         Ok(Child { process, ended: None })

@@ -3,7 +3,7 @@
 use super::child::{Child, Event, ending};
 use super::dir::Dir;
 use super::place::Place;
-use super::secured::{Secured, curl_lines};
+use super::secured::{NodeAddrs, Secured, curl_lines};
 use crate::connect::{self, ADDR};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
@@ -25,7 +25,7 @@ const READY_MAX: Duration = Duration::from_secs(60);
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// How often the first node is asked whether all are voters.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How often the command checks whether another node leads.
+/// How often the command checks for a leader change.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The running nodes.
@@ -51,6 +51,7 @@ pub async fn run(
     for (number, place) in places.iter().enumerate() {
         cluster.children.push(Child::start(number, place, processors, log, sender.clone())?);
     }
+
     let ended = seedlog_runtime::select! {
         () = signals.next() => Ok(()),
         failed = cluster.serve(&dir, format) => failed.map(|never| match never {}),
@@ -59,8 +60,9 @@ pub async fn run(
         Ok(()) => eprintln!("stopping all nodes: finishing the requests in progress (a second signal stops at once)"),
         Err(failure) => eprintln!("stopping all nodes: {failure}"),
     }
+
     let stopped = cluster.stop(&mut signals).await;
-    // The user may have started a node again, which is no child of this process then.
+    // The user may have started a node again, which is not a child of this process then.
     let is_used = |place: &&Place| {
         let locked = RealDisk::new().lock_dir(&place.data_dir);
         locked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
@@ -74,7 +76,10 @@ pub async fn run(
         );
         drop(dir.temporary.map(tempfile::TempDir::keep));
     }
-    ended.and(stopped).map(|()| ExitCode::SUCCESS)
+
+    ended?;
+    stopped?;
+    Ok(ExitCode::SUCCESS)
 }
 
 impl Cluster<'_> {
@@ -86,6 +91,7 @@ impl Cluster<'_> {
             Output::Text => eprint!("{}", self.suggestions(leader, dir)),
             Output::Json => _ = output::json(&self.as_json(leader, dir))?,
         }
+
         let mut leads = leader;
         loop {
             let event = seedlog_runtime::select! {
@@ -106,7 +112,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// The cluster goes on if the user has killed or stopped the node, but not if the node has failed.
+    /// The cluster continues if the user has killed or stopped the node, but not if the node has failed.
     fn ended(&mut self, number: usize) -> Result<(), Failure> {
         let name = self.places[number].name.clone();
         let status = self.end(number)?;
@@ -118,6 +124,7 @@ impl Cluster<'_> {
             let how = ending(status);
             return Err(Failure::new(format!("{name} has ended ({how}), the last node that this command had started")));
         }
+
         eprintln!(
             "{name} has ended ({}), the other nodes go on; to start it again:\n  seedlog {}",
             ending(status),
@@ -136,6 +143,7 @@ impl Cluster<'_> {
                 None => unreachable!("a child that ends sends an event first"),
             }
         }
+
         loop {
             let pause = seedlog_runtime::select! {
                 event = self.events.recv() => event,
@@ -151,7 +159,10 @@ impl Cluster<'_> {
     }
 
     fn ended_early(&mut self, number: usize) -> Failure {
-        self.end(number).map_or_else(|failure| failure, |status| ended(&self.places[number].name, status))
+        match self.end(number) {
+            Ok(status) => ended(&self.places[number].name, status),
+            Err(failure) => failure,
+        }
     }
 
     fn end(&mut self, number: usize) -> Result<ExitStatus, Failure> {
@@ -161,7 +172,9 @@ impl Cluster<'_> {
 
     async fn ask(&self, number: usize) -> Option<Vec<Server>> {
         let dialer = self.secured.map(Secured::client_tls).unwrap_or_default().dialer().ok()?;
-        connect::client(&self.places[number].rpc_addr().to_string(), &dialer).ok()?.servers().await.ok()
+        let addr = self.places[number].rpc_addr().to_string();
+        let client = connect::client(&addr, &dialer).ok()?;
+        client.servers().await.ok()
     }
 
     /// The number of the leader, as a running node knows it.
@@ -179,6 +192,7 @@ impl Cluster<'_> {
         if asked.committed_index < asked.last_index {
             return None;
         }
+
         let votes = |place: &Place| {
             let server = servers.iter().find(|server| server.name == place.name)?;
             matches!(server.role(), Role::Leader | Role::Voter).then_some(server)
@@ -187,22 +201,28 @@ impl Cluster<'_> {
         voting.iter().position(|server| server.is_leader)
     }
 
+    fn signal_all(&self, signal: i32) {
+        for child in &self.children {
+            child.signal(signal);
+        }
+    }
+
     async fn stop(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         clock::timeout(STOP_MAX, self.all_ended(signals)).await.unwrap_or_else(|_| {
-            self.children.iter().for_each(|child| child.signal(libc::SIGKILL));
+            self.signal_all(libc::SIGKILL);
             Err(Failure::new(format!("some nodes had not stopped after {STOP_MAX:?} and were killed")))
         })
     }
 
     /// Stops all nodes at the same time, so that the leader transfers the leadership as rarely as possible.
     async fn all_ended(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        self.children.iter().for_each(|child| child.signal(libc::SIGTERM));
+        self.signal_all(libc::SIGTERM);
         let mut failed = Ok(());
         while self.children.iter().any(|child| !child.has_ended()) {
             let event = seedlog_runtime::select! {
                 event = self.events.recv() => event,
                 () = signals.next() => {
-                    self.children.iter().for_each(|child| child.signal(libc::SIGTERM));
+                    self.signal_all(libc::SIGTERM);
                     continue;
                 }
             };
@@ -238,11 +258,15 @@ impl Cluster<'_> {
         let mut text = format!("\na cluster of {} nodes on loopback:\n", self.places.len());
         for (number, (place, child)) in self.places.iter().zip(&self.children).enumerate() {
             let leads = if number == leader { ", leads" } else { "" };
-            let (rpc, http, pid) = (place.rpc_addr(), place.http_addr, child.pid());
+            let rpc = place.rpc_addr();
+            let http = place.http_addr;
+            let pid = child.pid();
             let _ = writeln!(text, "  {}  gRPC and Kafka {rpc}, HTTP {http}, process {pid}{leads}", place.name);
         }
-        let at = |place: &Place| (place.rpc_addr(), place.http_addr);
-        let (first, last) = (&self.places[0], &self.places[self.places.len() - 1]);
+
+        let at = |place: &Place| NodeAddrs { rpc: place.rpc_addr(), http: place.http_addr };
+        let first = &self.places[0];
+        let last = &self.places[self.places.len() - 1];
         let page =
             if self.secured.is_none() { format!("  http://{} in a browser\n", first.http_addr) } else { String::new() };
         let addrs: Vec<String> = self.places.iter().map(|place| place.rpc_addr().to_string()).collect();

@@ -13,12 +13,11 @@ pub struct Dir {
 
 impl Dir {
     pub fn choose(given: Option<&Path>, keep: bool) -> Result<Dir, Failure> {
+        let temporary = || TempDir::with_prefix("seedlog-dev-");
         let chosen = match given {
             Some(path) => std::path::absolute(path).map(|path| Dir { path, temporary: None }),
-            None => TempDir::with_prefix("seedlog-dev-").map(|dir| match keep {
-                true => Dir { path: dir.keep(), temporary: None },
-                false => Dir { path: dir.path().to_owned(), temporary: Some(dir) },
-            }),
+            None if keep => temporary().map(|dir| Dir { path: dir.keep(), temporary: None }),
+            None => temporary().map(|dir| Dir { path: dir.path().to_owned(), temporary: Some(dir) }),
         };
         chosen.map_err(|error| Failure::new(format!("cannot create a data directory: {error}")))
     }

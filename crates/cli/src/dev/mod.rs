@@ -19,7 +19,7 @@ use crate::signals::Signals;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use dir::Dir;
-use secured::{Secured, curl_lines};
+use secured::{NodeAddrs, Secured, curl_lines};
 use seedlog_agent::{Agent, Config};
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
@@ -31,7 +31,7 @@ use std::time::Duration;
 
 /// The highest value of `--nodes`.
 const NODES_MAX: u16 = 5;
-/// A single node leads within a second. A long log was already read when the node started.
+/// A single node becomes the leader within a second. A long log was already read when the node started.
 const READY_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
@@ -98,6 +98,7 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
              Either stay on loopback with --http-addr 127.0.0.1:8080, or allow it with --insecure"
         )));
     }
+
     let dir = Dir::choose(args.data_dir.as_deref(), args.keep)?;
     refuse_other_nodes(&dir.path, args.nodes).await?;
     let secured = if args.tls { Some(Secured::choose(&dir.path)?) } else { None };
@@ -109,22 +110,27 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
         }
         return cluster::run(&places, dir, secured.as_ref(), log, signals, format).await;
     }
+
     let mut config = Config::new(dir.path.to_owned(), (Ipv4Addr::LOCALHOST, args.rpc_port).into());
     config.http_addr = Some(http_addr);
     config.http_hosts = args.http_addr.name().into_iter().collect();
     config.node_name = "dev".to_owned();
+
     let security = secured.as_ref().map(|secured| Security::in_dir(&secured.dir));
     if let Some(security) = &security {
         security.apply(&mut config).await.map_err(Failure::usage)?;
     }
+
     let telemetry = args.telemetry.settings().start(&mut config).await.map_err(Failure::usage)?;
     let checked = doctor::node::Node::new(&config, security.as_ref())?;
     let running = doctor::node::Running::start(checked, Vec::new(), logs);
     config.program = Some(running.clone());
+
     let Some(agent) = node::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
     let print_ready = |agent: &Agent| print_ready(agent, &dir, secured.as_ref(), format);
     running.watch_files();
-    telemetry.during(&agent, node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), print_ready)).await
+    let serving = node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), print_ready);
+    telemetry.during(&agent, serving).await
 }
 
 fn print_ready(agent: &Agent, dir: &Dir, secured: Option<&Secured>, format: Output) -> Result<(), Failure> {
@@ -168,7 +174,8 @@ async fn refuse_other_nodes(dir: &Path, nodes: u16) -> Result<(), Failure> {
 fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>) -> String {
     let rpc = agent.rpc_addr();
     let addr = if rpc.port() == RPC_PORT { String::new() } else { format!(" --addr {rpc}") };
-    let http = agent.http_addr().map_or_else(String::new, |http| curl_lines((rpc, http), (rpc, http), secured));
+    let node = agent.http_addr().map(|http| NodeAddrs { rpc, http });
+    let http = node.map_or_else(String::new, |node| curl_lines(node, node, secured));
     let page = agent.http_addr().filter(|_| secured.is_none());
     let page = page.map_or_else(String::new, |http| format!("  http://{http} in a browser\n"));
     format!(

@@ -77,12 +77,14 @@ impl Place {
         if let Some(host) = &self.http_host {
             add("--http-hosts", host.clone());
         }
+
         let (names, addrs): (Vec<String>, Vec<String>) =
             self.all.iter().map(|(name, addr)| (name.clone(), addr.to_string())).unzip();
         add("--bootstrap-expect", names.join(","));
         add("--start-join-addrs", addrs.join(","));
         arguments.extend(self.telemetry.iter().cloned());
         arguments.extend(self.security.iter().flatten().cloned());
+
         // The user has chosen this address with --http-addr.
         if self.security.is_none() && !self.http_addr.ip().to_canonical().is_loopback() {
             arguments.push("--insecure".to_owned());

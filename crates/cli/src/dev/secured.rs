@@ -36,13 +36,15 @@ impl Secured {
     }
 }
 
-/// Commands that append a record at one node and read it at another. A node's addresses are those of gRPC and HTTP.
-pub fn curl_lines(
-    append: (SocketAddr, SocketAddr),
-    read: (SocketAddr, SocketAddr),
-    secured: Option<&Secured>,
-) -> String {
-    let curl = |(rpc, http): (SocketAddr, SocketAddr)| match secured {
+#[derive(Clone, Copy)]
+pub struct NodeAddrs {
+    pub rpc: SocketAddr,
+    pub http: SocketAddr,
+}
+
+/// Commands that append a record on one node and read it from another.
+pub fn curl_lines(append: NodeAddrs, read: NodeAddrs, secured: Option<&Secured>) -> String {
+    let curl = |NodeAddrs { rpc, http }| match secured {
         Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
         None => http.to_string(),
     };

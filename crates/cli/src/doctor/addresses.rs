@@ -1,4 +1,4 @@
-//! Does what a client of Kafka does: asks for the brokers at the given address, and connects to each of them.
+//! Acts like a Kafka client: fetches the broker list from the bootstrap address, and connects to each broker.
 
 use super::found::Located;
 use crate::connect::{self, Found, own_of};
@@ -17,11 +17,11 @@ use std::time::Duration;
 pub const UNREACHABLE: &str = "ADDRESS_UNREACHABLE";
 const WRONG: &str = "ADDRESS_WRONG";
 /// How long the name server, and each request, may take.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_MAX: Duration = Duration::from_secs(3);
 
 /// What this machine finds at the address of a broker.
 enum Reached {
-    /// Why nothing answers there.
+    /// Why nothing responds there.
     Nothing(String),
     /// The id of that cluster.
     OtherCluster(String),
@@ -29,10 +29,17 @@ enum Reached {
     Node(Option<Box<Server>>),
 }
 
+/// The result of connecting to one advertised address.
+struct Probe<'a> {
+    address: String,
+    member: Option<&'a Member>,
+    reached: Reached,
+}
+
 /// The findings, each with the address that it is about. `given` are the nodes at `--addr`, at least one.
 pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> Vec<(String, Located)> {
     let first = &given[0];
-    // A node that is not ready closes Kafka's connections, and has a finding of its own.
+    // A node that is not ready closes Kafka connections, and has a finding of its own.
     let Some(own) = own_of(&first.members).filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
     let brokers = match metadata(&first.addr, dialer).await {
         Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
@@ -43,24 +50,33 @@ pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> V
             return vec![(String::new(), Located { node: None, finding })];
         }
     };
+
     // In the container of a node, the ports that the machine publishes are not meant for this command.
     let is_in_container = is_local(&first.addr) && members.iter().all(|member| !is_local(&member.listed.rpc_addr));
-    let tried = brokers.iter().filter(|broker| !(is_in_container && is_loopback(&broker.host)));
-    let tried = tried.map(|broker| (address(broker), member_of(broker, members)));
-    let tried = tried.filter(|(_, member)| member.is_none_or(may_serve));
-    let reach =
-        async |(address, member): (String, _)| (reach(&address, &own.cluster_id, dialer).await, address, member);
-    let tried = join_all(tried.map(reach)).await;
+    let mut probes = Vec::new();
+    for broker in &brokers {
+        let member = member_of(broker, members);
+        let is_published_port = is_in_container && is_loopback(&broker.host);
+        if !is_published_port && member.is_none_or(may_serve) {
+            probes.push(async move {
+                let address = address(broker);
+                let reached = reach(&address, &own.cluster_id, dialer).await;
+                Probe { address, member, reached }
+            });
+        }
+    }
+    let probes = join_all(probes).await;
 
     let mut working: BTreeMap<&str, &str> = BTreeMap::new();
-    for (reached, address, _) in &tried {
+    for Probe { address, reached, .. } in &probes {
         if let Reached::Node(Some(node)) = reached {
             working.insert(&node.id, address);
         }
     }
     working.extend(given.iter().filter_map(|found| Some((&*own_of(&found.members)?.id, &*found.addr))));
     let advice = advice(&first.addr, members, &working);
-    let about = |(reached, address, member): &(Reached, String, Option<&Member>)| {
+
+    let about = |Probe { address, member, reached }: &Probe<'_>| {
         let (reason, certainty, fault) = match reached {
             Reached::Nothing(why) => (UNREACHABLE, Certainty::Likely, why.clone()),
             Reached::OtherCluster(id) => (WRONG, Certainty::Certain, format!("another cluster answers there, {id}")),
@@ -73,7 +89,7 @@ pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> V
         let finding = finding(reason, certainty, what, &*advice);
         Some((address.clone(), Located { node: member.map(Member::shown), finding }))
     };
-    tried.iter().filter_map(about).collect()
+    probes.iter().filter_map(about).collect()
 }
 
 /// `working` has the addresses that lead from here to the nodes, by the ids of the nodes.
@@ -118,7 +134,7 @@ fn is_local(address: &str) -> bool {
 }
 
 async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
-    if !matches!(clock::timeout(ANSWER_MAX, resolve(address)).await, Ok(Ok(_))) {
+    if !matches!(clock::timeout(RESPONSE_MAX, resolve(address)).await, Ok(Ok(_))) {
         return Reached::Nothing("this name does not resolve on this machine".to_owned());
     }
     match metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
@@ -126,12 +142,14 @@ async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
         Ok(Some(other)) if other != cluster_id => return Reached::OtherCluster(other),
         Ok(_) => {}
     }
-    // No response of Kafka's protocol says which broker has sent it. The same port serves gRPC.
-    let node = async {
-        let client = connect::client(address, dialer).ok()?;
-        own_of(&clock::timeout(ANSWER_MAX, client.members()).await.ok()?.ok()?).cloned().map(Box::new)
-    };
-    Reached::Node(node.await)
+    Reached::Node(identify(address, dialer).await.map(Box::new))
+}
+
+/// Kafka responses do not say which broker sent them, so this asks over gRPC on the same port.
+async fn identify(address: &str, dialer: &Dialer) -> Option<Server> {
+    let client = connect::client(address, dialer).ok()?;
+    let Ok(Ok(members)) = clock::timeout(RESPONSE_MAX, client.members()).await else { return None };
+    own_of(&members).cloned()
 }
 
 /// `None` if a broker is there and has no metadata, as a node without a leader.
@@ -139,9 +157,9 @@ async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
 /// # Errors
 /// Why no broker is there.
 async fn metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
-    let greeted = clock::timeout(ANSWER_MAX, Connection::open(dialer, address));
-    let greeted = greeted.await.map_err(|_| format!("no response within {ANSWER_MAX:?}"))?;
+    let greeted = clock::timeout(RESPONSE_MAX, Connection::open(dialer, address));
+    let greeted = greeted.await.map_err(|_| format!("no response within {RESPONSE_MAX:?}"))?;
     let mut connection = greeted.map_err(|error| error.to_string())?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    Ok(clock::timeout(ANSWER_MAX, connection.call(&request)).await.ok().and_then(Result::ok))
+    Ok(clock::timeout(RESPONSE_MAX, connection.call(&request)).await.ok().and_then(Result::ok))
 }

@@ -1,6 +1,6 @@
 //! Certificates that have expired or soon will, and those that the other side of a connection refuses.
 
-// These rules are for the log's files. Certificates are the user's.
+// These lints are for the log's files. Certificates are the user's.
 #![allow(clippy::disallowed_methods)]
 
 use crate::agent::security::Certificates;

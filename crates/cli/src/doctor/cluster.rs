@@ -1,6 +1,6 @@
 //! Asks all nodes of a cluster what is wrong, and adds what only a client of all of them can see.
 
-use super::found::{Answer, Located};
+use super::found::{Located, Response};
 use super::{addresses, certificates, compare};
 use crate::connect::{self, Connection, Found};
 use crate::failure::{Failure, USAGE};
@@ -14,20 +14,21 @@ use tonic::Code;
 #[derive(Debug, Default)]
 pub struct Report {
     pub members: Vec<Member>,
-    pub answers: Vec<Answer>,
+    pub responses: Vec<Response>,
     pub findings: Vec<Located>,
 }
 
 /// `with_details` is for a bug report.
 ///
 /// # Errors
-/// If an argument is wrong, or this client may not administrate the nodes. Nodes need not answer.
+/// If an argument is wrong, or this client may not administer the nodes. Nodes need not respond.
 pub async fn examine(connection: &Connection, with_details: bool) -> Result<Report, Failure> {
     let dialer = connection.tls.dialer()?;
     let mut report = Report::default();
     let own = connection.tls.tls_cert.iter().chain(&connection.tls.tls_ca).map(|path| &**path);
     report.add(certificates::expiring(own));
-    let given = match connect::answering(connection).await {
+
+    let given = match connect::responding(connection).await {
         Ok(found) => {
             let advice =
                 "name only the nodes of one cluster; a node joins another cluster only with an empty data directory";
@@ -36,57 +37,66 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
             found
         }
         Err(failure) if failure.exit_code() == USAGE => return Err(failure),
-        Err(failure) if failure.to_string().contains("the server's certificate") => {
-            let advice = "check --addr and --tls-ca; if they are right, renew the node's certificate: `seedlog certs \
-                          issue DIR server --force`";
-            report.add([finding("CERTIFICATE_REFUSED", Certainty::Certain, failure.to_string(), advice)]);
-            return Ok(report);
-        }
-        Err(failure) if failure.is_refusal() => {
-            let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and the \
-                          CA of the nodes: see --tls-cert, --tls-key and --tls-ca";
-            report.add([finding("ACCESS_REFUSED", Certainty::Certain, failure.to_string(), advice)]);
-            return Ok(report);
-        }
         Err(failure) => {
-            let advice = "start a node, or name another node with --addr; on the machine of a node that does not \
-                          start, run `seedlog doctor --config-file FILE`";
-            report.add([finding("NO_ANSWER", Certainty::Certain, failure.to_string(), advice)]);
+            report.add([connection_failed(&failure)]);
             return Ok(report);
         }
     };
+
     let first = &given[0];
     report.members = status::all(first.members.clone(), &dialer).await;
     report.members.sort_by_key(Member::shown);
     // Behind a load balancer, only the first connection leads to a known node.
     let is_balanced = status::have_one_address(&report.members);
-    let answering = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
-    let (asked, misleading) = join(
-        join_all(answering.map(|member| ask(member, first, &dialer, is_balanced, with_details))),
-        addresses::findings(&given, &report.members, &dialer),
-    )
-    .await;
-    for (found, answer) in asked.into_iter().collect::<Result<Vec<_>, _>>()? {
+    let responding = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
+    let diagnoses = join_all(responding.map(|member| ask(member, first, &dialer, is_balanced, with_details)));
+    let address_checks = addresses::findings(&given, &report.members, &dialer);
+    let (diagnoses, misleading) = join(diagnoses, address_checks).await;
+    for diagnosis in diagnoses {
+        let (found, response) = diagnosis?;
         report.findings.extend(found);
-        report.answers.extend(answer);
+        report.responses.extend(response);
     }
+
     report.findings.extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(silent));
     // An address that fails for both protocols is one finding.
     let is_repeated = |member: &&Member| misleading.iter().any(|(address, _)| *address == member.listed.rpc_addr);
     let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
     report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
     report.findings.extend(misleading.into_iter().map(|(_, located)| located));
-    let reported = report.answers.iter().enumerate().flat_map(|(nth, answer)| {
-        // All nodes find the same about groups.
-        answer.diagnosis.findings.iter().filter_map(move |finding| match finding.reason.starts_with("GROUP_") {
-            true => (nth == 0).then(|| Located { node: None, finding: finding.clone() }),
-            false => Some(Located { node: Some(answer.node.clone()), finding: finding.clone() }),
-        })
-    });
-    let compared = compare::findings(&report.members, &report.answers);
-    report.findings = std::mem::take(&mut report.findings).into_iter().chain(reported).chain(compared).collect();
+
+    for (nth, response) in report.responses.iter().enumerate() {
+        for finding in &response.diagnosis.findings {
+            if !finding.reason.starts_with("GROUP_") {
+                report.findings.push(Located { node: Some(response.node.clone()), finding: finding.clone() });
+            } else if nth == 0 {
+                // All nodes report the same findings about groups.
+                report.findings.push(Located { node: None, finding: finding.clone() });
+            }
+        }
+    }
+
+    report.findings.extend(compare::findings(&report.members, &report.responses));
     report.findings.sort_by_key(|located| std::cmp::Reverse(located.finding.certainty));
     Ok(report)
+}
+
+/// The finding when none of the nodes at `--addr` can be used.
+fn connection_failed(failure: &Failure) -> Finding {
+    let what = failure.to_string();
+    if what.contains("the server's certificate") {
+        let advice = "check --addr and --tls-ca; if they are right, renew the node's certificate: `seedlog certs \
+                      issue DIR server --force`";
+        finding("CERTIFICATE_REFUSED", Certainty::Certain, what, advice)
+    } else if failure.is_refusal() {
+        let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and \
+                      the CA of the nodes: see --tls-cert, --tls-key and --tls-ca";
+        finding("ACCESS_REFUSED", Certainty::Certain, what, advice)
+    } else {
+        let advice = "start a node, or name another node with --addr; on the machine of a node that does not \
+                      start, run `seedlog doctor --config-file FILE`";
+        finding("NO_ANSWER", Certainty::Certain, what, advice)
+    }
 }
 
 impl Report {
@@ -96,20 +106,26 @@ impl Report {
     }
 }
 
-/// Asks a node at the address that it tells its clients. The first node may answer only at another one.
+/// Asks a node at the address that it tells its clients. The first node may respond only at another one.
 async fn ask(
     member: &Member,
     first: &Found,
     dialer: &Dialer,
     is_balanced: bool,
     with_details: bool,
-) -> Result<(Option<Located>, Option<Answer>), Failure> {
-    let (node, advertised) = (member.shown(), &member.listed.rpc_addr);
+) -> Result<(Option<Located>, Option<Response>), Failure> {
+    let node = member.shown();
+    let advertised = &member.listed.rpc_addr;
     let about = |finding| Some(Located { node: Some(node.clone()), finding });
-    let (mut found, mut began) = (None, clock::now());
+    let mut found = None;
+    let mut began = clock::now();
     let client = connect::client(advertised, dialer).map_err(Failure::new)?;
-    let mut answer = if is_balanced { &first.client } else { &client }.diagnose(with_details).await;
-    if let (Err(error), true) = (&answer, is_first(member, first) && first.addr != *advertised)
+    let client = if is_balanced { &first.client } else { &client };
+    let mut response = client.diagnose(with_details).await;
+
+    let has_other_address = is_first(member, first) && first.addr != *advertised;
+    if has_other_address
+        && let Err(error) = &response
         && is_unreachable(error)
     {
         let what = format!(
@@ -120,14 +136,15 @@ async fn ask(
         let advice = "correct advertise-host, or open the way to this address";
         found = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
         began = clock::now();
-        answer = first.client.diagnose(with_details).await;
+        response = first.client.diagnose(with_details).await;
     }
+
     let took_ms = began.elapsed().as_millis() as i64;
-    match answer {
+    match response {
         Ok(diagnosis) => {
-            // The node reads its clock between the request and the answer.
+            // The node reads its clock between the request and the response.
             let ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
-            Ok((found, Some(Answer { node, diagnosis, ahead_ms, error_ms: took_ms / 2 + 1 })))
+            Ok((found, Some(Response { node, diagnosis, ahead_ms, error_ms: took_ms / 2 + 1 })))
         }
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {
@@ -146,33 +163,36 @@ fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::Status { code: Code::Unavailable, .. } | Error::Deadline { .. })
 }
 
-/// Why a node does not answer.
+/// Why a node does not respond.
 fn silent(member: &Member) -> Option<Located> {
     let error = member.own.as_ref().err()?;
     let addr = &member.listed.rpc_addr;
-    let finding = match error == status::UNREACHABLE {
-        false => finding(
+    let finding = if error != status::UNREACHABLE {
+        finding(
             "NOT_SERVING",
             Certainty::Certain,
             format!("the node does not serve yet: {error}"),
             "wait, or run `seedlog doctor --config-file FILE` on the machine of this node",
-        ),
-        true if member.is_alive() => finding(
+        )
+    } else if member.is_alive() {
+        finding(
             addresses::UNREACHABLE,
             Certainty::Likely,
             format!("gossip has heard the node in the last seconds, but this machine does not reach it at {addr}"),
             "look again after 10 seconds, because the node may have just stopped; then correct advertise-host on this node, \
              or open the way to this address; with TLS, check that the node's certificate names this host",
-        ),
+        )
+    } else if !member.is_member() {
         // A node that left is down on purpose.
-        true if !member.is_member() => return None,
-        true => finding(
+        return None;
+    } else {
+        finding(
             "NODE_DOWN",
             Certainty::Certain,
             format!("the node does not answer at {addr}"),
             "start the node; if it does not start, run `seedlog doctor --config-file FILE` on its machine; if it never \
              comes back, run `seedlog cluster remove` or `seedlog cluster replace`",
-        ),
+        )
     };
     Some(Located { node: Some(member.shown()), finding })
 }

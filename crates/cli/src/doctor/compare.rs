@@ -1,6 +1,6 @@
-//! What only a comparison of the nodes shows: their clocks, versions, settings and clusters.
+//! Compares the nodes' clocks, versions, settings and cluster ids.
 
-use super::found::{Answer, Located};
+use super::found::{Located, Response};
 use crate::status::Member;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding, Role};
@@ -10,46 +10,45 @@ use std::time::Duration;
 /// Clocks that a program synchronises differ by milliseconds.
 const CLOCKS_APART_MS: i64 = 1000;
 
-pub fn findings(members: &[Member], answers: &[Answer]) -> Vec<Located> {
-    let of_all = settings(answers).into_iter().chain(versions(members)).chain(voters(members));
-    let of_all = of_all.map(|finding| Located { node: None, finding });
-    clocks(answers)
-        .into_iter()
-        .chain(members.iter().filter_map(|member| foreign(member, members)))
-        .chain(of_all)
-        .chain(members.iter().filter_map(silent_gossip))
-        .collect()
+pub fn findings(members: &[Member], responses: &[Response]) -> Vec<Located> {
+    let mut found = clocks(responses);
+    found.extend(members.iter().filter_map(|member| foreign(member, members)));
+    let cluster_wide = settings(responses).into_iter().chain(versions(members)).chain(voters(members));
+    found.extend(cluster_wide.map(|finding| Located { node: None, finding }));
+    found.extend(members.iter().filter_map(silent_gossip));
+    found
 }
 
-/// Compares each clock with the one in the middle, since most clocks are right.
-fn clocks(answers: &[Answer]) -> Vec<Located> {
-    let mut sorted: Vec<&Answer> = answers.iter().collect();
-    sorted.sort_by_key(|answer| answer.ahead_ms);
+/// Compares each clock with the median, since most clocks are right.
+fn clocks(responses: &[Response]) -> Vec<Located> {
+    let mut sorted: Vec<&Response> = responses.iter().collect();
+    sorted.sort_by_key(|response| response.ahead_ms);
     let Some(middle) = sorted.get(sorted.len() / 2) else { return Vec::new() };
-    let wrong = |answer: &&Answer| {
-        let apart = answer.ahead_ms - middle.ahead_ms;
-        if apart.abs() <= CLOCKS_APART_MS + answer.error_ms + middle.error_ms {
+    let wrong = |response: &&Response| {
+        let apart = response.ahead_ms - middle.ahead_ms;
+        if apart.abs() <= CLOCKS_APART_MS + response.error_ms + middle.error_ms {
             return None;
         }
         let by = Duration::from_secs(apart.unsigned_abs() / 1000);
-        let (direction, middle) = (if apart > 0 { "ahead of" } else { "behind" }, &middle.node);
+        let direction = if apart > 0 { "ahead of" } else { "behind" };
+        let middle = &middle.node;
         let finding = finding(
             "CLOCK_DIFFERS",
             Certainty::Certain,
             format!("the clock is {by:?} {direction} the clock of {middle}"),
             "set the clocks of both machines, and run an NTP service such as chrony on all of them",
         );
-        Some(Located { node: Some(answer.node.clone()), finding })
+        Some(Located { node: Some(response.node.clone()), finding })
     };
     sorted.iter().filter_map(wrong).collect()
 }
 
-fn settings(answers: &[Answer]) -> Vec<Finding> {
-    let differing = |name: &&str| {
+fn settings(responses: &[Response]) -> Vec<Finding> {
+    let differing = |name: &str| {
         let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for answer in answers {
-            if let Some(setting) = answer.diagnosis.settings.iter().find(|setting| setting.name == **name) {
-                nodes.entry(&setting.value).or_default().push(&answer.node);
+        for response in responses {
+            if let Some(setting) = response.diagnosis.settings.iter().find(|setting| setting.name == name) {
+                nodes.entry(&setting.value).or_default().push(&response.node);
             }
         }
         let values: Vec<String> =
@@ -58,7 +57,7 @@ fn settings(answers: &[Answer]) -> Vec<Finding> {
         let advice = "set the same value on all nodes";
         (values.len() > 1).then(|| finding("SETTINGS_DIFFER", Certainty::Likely, what, advice))
     };
-    crate::agent::ALL.iter().filter(|it| it.is_same).filter_map(|it| differing(&&*it.name)).collect()
+    crate::agent::ALL.iter().filter(|it| it.is_same).filter_map(|it| differing(&it.name)).collect()
 }
 
 fn versions(members: &[Member]) -> Option<Finding> {
@@ -118,10 +117,10 @@ mod tests {
         }
     }
 
-    fn answer(node: &str, ahead_ms: i64, heartbeat: &str) -> Answer {
+    fn response(node: &str, ahead_ms: i64, heartbeat: &str) -> Response {
         let setting = Setting { name: "heartbeat-ms".into(), value: heartbeat.into(), ..Setting::default() };
         let diagnosis = DiagnoseResponse { settings: vec![setting], ..DiagnoseResponse::default() };
-        Answer { node: node.to_owned(), diagnosis, ahead_ms, error_ms: 10 }
+        Response { node: node.to_owned(), diagnosis, ahead_ms, error_ms: 10 }
     }
 
     fn lines(found: impl IntoIterator<Item = Located>) -> Vec<String> {
@@ -132,8 +131,8 @@ mod tests {
     #[test]
     fn the_clock_that_differs_from_most_is_named() {
         let clocks = |ahead: [i64; 3]| {
-            let answers = [("a", ahead[0]), ("b", ahead[1]), ("c", ahead[2])];
-            lines(clocks(&answers.map(|(node, ahead)| answer(node, ahead, "150"))))
+            let responses = [("a", ahead[0]), ("b", ahead[1]), ("c", ahead[2])];
+            lines(clocks(&responses.map(|(node, ahead)| response(node, ahead, "150"))))
         };
         assert_eq!(clocks([0, 500, 1000]), Vec::<String>::new());
         // This client's clock does not matter.
@@ -144,10 +143,10 @@ mod tests {
 
     #[test]
     fn a_setting_that_differs_is_shown_with_its_values() {
-        let found = settings(&[answer("a", 0, "150"), answer("b", 0, "300"), answer("c", 0, "150")]);
+        let found = settings(&[response("a", 0, "150"), response("b", 0, "300"), response("c", 0, "150")]);
         assert_eq!(found.len(), 1);
         assert!(found[0].what.ends_with("heartbeat-ms: 150 on a, c; 300 on b"), "{found:?}");
-        assert!(settings(&[answer("a", 0, "150"), answer("b", 0, "150")]).is_empty());
+        assert!(settings(&[response("a", 0, "150"), response("b", 0, "150")]).is_empty());
     }
 
     #[test]

@@ -22,19 +22,27 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
         Ok(settings) => settings,
         Err(error) => return wrong(error.into()),
     };
+
     let mut config = match settings.config().await {
         Ok(config) => config,
         Err(error) => return wrong(error.into()),
     };
+
     let mut found = unknown_names(&config).await;
     let opened = check_data_dir(&config, Arc::new(RealDisk::new())).await;
-    let (heartbeat, has_peers) = (config.heartbeat, !config.join.is_empty());
+    let heartbeat = config.heartbeat;
+    let has_peers = !config.join.is_empty();
     let (checked, dir) = blocking(move || {
         let (mut checked, dir) = of_files_and_ports(&config, opened);
-        checked.extend(settings.telemetry().debug_dir.and_then(|dir| unwritable(&RealDisk::new(), &dir.value).1));
+        if let Some(debug_dir) = settings.telemetry().debug_dir {
+            let (_, finding) = unwritable(&RealDisk::new(), &debug_dir.value);
+            checked.extend(finding);
+        }
         config.data_dir = dir.clone();
-        let node = Node::new(&config, Some(&settings.security()));
-        checked.extend(node.map_or_else(|why| vec![wrong_setting(why)], |node| node.findings(None)));
+        match Node::new(&config, Some(&settings.security())) {
+            Ok(node) => checked.extend(node.findings(None)),
+            Err(why) => checked.push(wrong_setting(why)),
+        }
         (checked, dir)
     })
     .await;
@@ -42,8 +50,12 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
     if found.iter().any(|finding| finding.reason == "DIRECTORY_UNUSABLE") {
         return found;
     }
+
     let latency = SyncLatency::measure(Arc::new(RealDisk::new()), &dir, heartbeat).await;
-    if let (true, Some(least), Some(sync)) = (has_peers, latency.heartbeat_least(), latency.sync) {
+    if has_peers
+        && let Some(least) = latency.heartbeat_least()
+        && let Some(sync) = latency.sync
+    {
         found.push(finding(
             "SLOW_DISK",
             Certainty::Likely,
@@ -71,7 +83,7 @@ async fn unknown_names(config: &Config) -> Vec<Finding> {
     found
 }
 
-/// Returns also the directory in which the data directory is or will be.
+/// Also returns the directory in which the data directory is or will be.
 fn of_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<Finding>, PathBuf) {
     let (dir, unwritable) = unwritable(&RealDisk::new(), &config.data_dir);
     let of_files = match (unwritable, opened) {
@@ -115,14 +127,20 @@ fn taken_ports(config: &Config) -> Vec<Finding> {
     // They stay open until all are tried, so that two settings with the same port are found, too.
     let mut open = Vec::new();
     let mut listen = |addr| TcpListener::bind(addr).map(|listener| open.push(listener));
-    let rpc = ("gRPC", Some(config.rpc_addr), Some(listen(config.rpc_addr)));
-    let http = ("HTTP", config.http_addr, config.http_addr.map(listen));
-    let gossip = ("gossip", config.gossip_addr, config.gossip_addr.map(|addr| UdpSocket::bind(addr).map(drop)));
-    let taken = |(what, addr, bound): (_, Option<_>, Option<io::Result<()>>)| {
-        let error = bound?.err()?;
-        let what = StartError::Listen { what, addr: addr?, error }.to_string();
-        let advice = "choose another port; `ss -lntup` shows which program uses this one, if no other setting does";
-        Some(finding("PORT_UNUSABLE", Certainty::Certain, what, advice))
-    };
-    [rpc, http, gossip].into_iter().filter_map(taken).collect()
+    let mut errors = Vec::new();
+    if let Err(error) = listen(config.rpc_addr) {
+        errors.push(StartError::Listen { what: "gRPC", addr: config.rpc_addr, error });
+    }
+    if let Some(addr) = config.http_addr
+        && let Err(error) = listen(addr)
+    {
+        errors.push(StartError::Listen { what: "HTTP", addr, error });
+    }
+    if let Some(addr) = config.gossip_addr
+        && let Err(error) = UdpSocket::bind(addr)
+    {
+        errors.push(StartError::Listen { what: "gossip", addr, error });
+    }
+    let advice = "choose another port; `ss -lntup` shows which program uses this one, if no other setting does";
+    errors.iter().map(|error| finding("PORT_UNUSABLE", Certainty::Certain, error.to_string(), advice)).collect()
 }

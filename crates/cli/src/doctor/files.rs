@@ -37,7 +37,7 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
             Err(OpenError::Io { error, .. }) if DiskError::is_of_the_device(&error) => {
                 Some(format!("the node cannot start again, because its disk fails: {error}"))
             }
-            // A lack of file descriptors, for example, is no damage.
+            // A lack of file descriptors, for example, is not damage.
             _ => None,
         };
         let before = std::mem::replace(&mut *files.0.lock().expect("no holder panics"), damage.clone());

@@ -12,7 +12,7 @@ pub struct Located {
 
 /// What a node reports about itself.
 #[derive(Debug, Default)]
-pub struct Answer {
+pub struct Response {
     pub node: String,
     pub diagnosis: DiagnoseResponse,
     /// By how many milliseconds the node's clock is ahead of this machine's, and how wrong this number can be.

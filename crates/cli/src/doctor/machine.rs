@@ -1,6 +1,6 @@
-//! What the machine allows a node, and whether its clock is right.
+//! Checks the machine's resource limits and clock synchronisation.
 
-// These rules are for the log's files. The kernel tells its limits in files, too.
+// These lints are for the log's files. The kernel tells its limits in files, too.
 #![allow(clippy::disallowed_methods)]
 
 use seedlog_agent::finding;
@@ -9,7 +9,7 @@ use seedlog_runtime::disk::open_files_max;
 
 /// A quarter is for the log, the rest for connections.
 const OPEN_FILES_MIN: u64 = 4096;
-/// Memory-mapped indexes, the stacks of threads, and libraries: some hundred on a busy node.
+/// Memory-mapped indexes, the stacks of threads, and libraries: a few hundred on a busy node.
 const MAPS_MIN: u64 = 4096;
 const MAPS_FILE: &str = "/proc/sys/vm/max_map_count";
 
@@ -23,7 +23,8 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
             format!("set `ulimit -n` (in systemd: LimitNOFILE) to at least {OPEN_FILES_MIN}"),
         )
     });
-    // Other systems than Linux have no such limit.
+
+    // Systems other than Linux have no such limit.
     let maps = std::fs::read_to_string(MAPS_FILE).ok().and_then(|text| text.trim().parse().ok());
     let maps = maps.filter(|max: &u64| *max < MAPS_MIN).map(|max| {
         finding(
@@ -33,7 +34,8 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
             format!("run `sysctl vm.max_map_count=65530`, or any value of at least {MAPS_MIN}"),
         )
     });
-    let clock = (needs_clock && is_clock_free()).then(|| {
+
+    let clock = (needs_clock && is_clock_unsynchronised()).then(|| {
         finding(
             "CLOCK_NOT_SYNCHRONISED",
             Certainty::Possible,
@@ -46,7 +48,7 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
 
 /// Whether the kernel says that nothing synchronises its clock.
 #[cfg(target_os = "linux")]
-fn is_clock_free() -> bool {
+fn is_clock_unsynchronised() -> bool {
     // SAFETY: all fields are numbers, for which zero is valid.
     let mut time: libc::timex = unsafe { std::mem::zeroed() };
     // SAFETY: `time` is valid and outlives the call. Without modes, the call only reads.
@@ -54,6 +56,6 @@ fn is_clock_free() -> bool {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn is_clock_free() -> bool {
+fn is_clock_unsynchronised() -> bool {
     false
 }

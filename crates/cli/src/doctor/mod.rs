@@ -61,10 +61,11 @@ pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Exit {
         let found = found.into_iter().map(|finding| Located { node: None, finding });
         (found.collect(), "the configuration and this machine, not the records (see `seedlog node verify`)".to_owned())
     } else {
-        let Report { findings, answers, .. } = cluster::examine(&args.connection, false).await?;
-        let asked: Vec<&str> = answers.iter().map(|answer| &*answer.node).collect();
+        let Report { findings, responses, .. } = cluster::examine(&args.connection, false).await?;
+        let asked: Vec<&str> = responses.iter().map(|response| &*response.node).collect();
         (findings, asked.join(", "))
     };
+
     let shown: Vec<Value> = findings.iter().map(as_json).collect();
     let text = if findings.is_empty() { format!("nothing found; checked: {checked}\n") } else { as_text(&findings) };
     let done = output::result(format, &json!({ "findings": shown }), &text)?;
@@ -77,7 +78,8 @@ fn certainty(finding: &Finding) -> String {
 
 pub fn as_text(findings: &[Located]) -> String {
     let one = |Located { node, finding }: &Located| {
-        let (certainty, Finding { reason, what, advice, .. }) = (certainty(finding), finding);
+        let certainty = certainty(finding);
+        let Finding { reason, what, advice, .. } = finding;
         let node = node.as_ref().map_or_else(String::new, |node| format!("{node}: "));
         format!("{reason} ({certainty})\n  {node}{what}\n  What to do: {advice}\n")
     };

@@ -1,4 +1,4 @@
-//! What this machine shows about one node, which runs here or is to run here.
+//! Local checks for a node that runs, or is about to run, on this machine.
 
 use super::files::SmallFiles;
 use super::space::{self, History};
@@ -31,7 +31,7 @@ pub struct Node {
 
 impl Node {
     /// # Errors
-    /// If a setting of TLS is missing, or if this process may not write a whole segment.
+    /// If a TLS setting is missing, or if this process may not write a whole segment.
     pub fn new(config: &Config, security: Option<&Security>) -> Result<Node, Failure> {
         let segment = config.log.segment_bytes_max;
         if let Some(max) = file_bytes_max().ok().filter(|max| *max < segment) {
@@ -42,6 +42,7 @@ impl Node {
                 Size(segment)
             )));
         }
+
         Ok(Node {
             data_dir: config.data_dir.clone(),
             reserve_bytes: config.reserve_bytes,

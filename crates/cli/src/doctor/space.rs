@@ -67,7 +67,7 @@ fn free_bytes(dir: &Path) -> std::io::Result<u64> {
 
 /// Blocks.
 pub fn findings(dir: &Path, reserve: u64, history: Option<&History>) -> Option<Finding> {
-    // A file system that does not report its free space counts as endless.
+    // A file system that does not report its free space counts as unlimited.
     let free = free_bytes(dir).ok()?;
     judge(free, reserve, history.and_then(History::oldest))
 }
@@ -78,14 +78,17 @@ fn judge(free: u64, reserve: u64, before: Option<(u64, u64)>) -> Option<Finding>
                           `seedlog topic set`";
     let shown = |bytes: u64| Size(bytes >> 20 << 20);
     if free < reserve + REQUEST_BYTES_MAX {
-        let (free, reserve) = (shown(free), shown(reserve));
+        let free = shown(free);
+        let reserve = shown(reserve);
         let what = format!("the disk is full: {free} are free, and {reserve} must stay free (reserve-bytes)");
         return Some(finding("DISK_FULL", Certainty::Certain, what, ADVICE));
     }
+
     let (before, minutes) = before?;
     let used = before.saturating_sub(free);
     let hours = ((free - reserve) * minutes / 60).checked_div(used).filter(|hours| *hours < HOURS_MIN)?;
-    let (free, used) = (shown(free), shown(used));
+    let free = shown(free);
+    let used = shown(used);
     let what = format!(
         "the disk will be full in about {hours} hours: {free} are free, and the last {minutes} minutes have used {used}"
     );

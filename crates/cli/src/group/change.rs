@@ -77,26 +77,11 @@ pub struct Delete {
 pub async fn seek(args: Seek, format: Output) -> Exit {
     let Found { addr, client, .. } = connect::node(&args.connection).await?;
     let failed = |error| Failure::call(&addr, error);
-    let names = match &args.topic {
-        Some(name) => vec![name.clone()],
-        None => {
-            let group = client.describe_group(&args.name).await.map_err(failed)?;
-            if show::partitions(&group).filter(|(_, it)| it.offset.is_some()).count() < group.offsets as usize {
-                let what = format!("the group {:?} has offsets of topics that you may not see", args.name);
-                return Err(Failure::usage(format!("nothing was changed: {what}; choose a topic with --topic")));
-            }
-            group.topics.into_iter().map(|it| it.name).collect()
-        }
-    };
-    if names.is_empty() || (names.len() > 1 && (args.partition.is_some() || matches!(args.to, StartAt::Offset(_)))) {
-        let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };
-        return Err(Failure::usage(format!(
-            "the group {:?} has offsets of {topics}: choose one with --topic",
-            args.name
-        )));
-    }
+    let names = topics_to_seek(&args, &client, &addr).await?;
+
     let mut request = CommitOffsetsRequest { group: args.name.clone(), ..Default::default() };
-    let (mut json, mut rows) = (Vec::new(), Vec::new());
+    let mut json = Vec::new();
+    let mut rows = Vec::new();
     let now_ms = clock::wall_ms();
     for name in names {
         let topic = client.topic(&name).committed(&args.name).await.map_err(failed)?;
@@ -104,10 +89,12 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
         if let Some(partition) = args.partition.filter(|number| *number >= count) {
             return Err(Failure::usage(ApiError::UnknownPartition { name, partition, partitions: count }));
         }
-        let (client, mut partitions) = (client.topic(&name).topic_id(topic.id), Vec::new());
+        let client = client.topic(&name).topic_id(topic.id);
+        let mut partitions = Vec::new();
         for old in topic.partitions.iter().filter(|it| args.partition.is_none_or(|number| number == it.partition)) {
             let offset = offset_of(args.to, old, &client, now_ms).await.map_err(failed)?;
-            let (partition, kept) = (old.partition, old.first_offset..=old.next_offset);
+            let partition = old.partition;
+            let kept = old.first_offset..=old.next_offset;
             if !kept.contains(&offset) {
                 let what = format!("partition {partition} of {name:?} has no offset {offset}, expected {kept:?}");
                 return Err(Failure::usage(format!("nothing was changed: {what}")));
@@ -122,6 +109,29 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
     output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], rows))
 }
 
+/// The topic given with `--topic`, or else all topics for which the group has committed offsets.
+async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<String>, Failure> {
+    if let Some(name) = &args.topic {
+        return Ok(vec![name.clone()]);
+    }
+
+    let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(addr, error))?;
+    let visible_offsets = show::partitions(&group).filter(|(_, partition)| partition.offset.is_some()).count();
+    if visible_offsets < group.offsets as usize {
+        let what = format!("the group {:?} has offsets of topics that you may not see", args.name);
+        return Err(Failure::usage(format!("nothing was changed: {what}; choose a topic with --topic")));
+    }
+
+    let names: Vec<String> = group.topics.into_iter().map(|topic| topic.name).collect();
+    let needs_single_topic = args.partition.is_some() || matches!(args.to, StartAt::Offset(_));
+    if names.is_empty() || (names.len() > 1 && needs_single_topic) {
+        let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };
+        let message = format!("the group {:?} has offsets of {topics}: choose one with --topic", args.name);
+        return Err(Failure::usage(message));
+    }
+    Ok(names)
+}
+
 async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64) -> Result<u64, Error> {
     Ok(match to {
         StartAt::Earliest => of.first_offset,
@@ -129,7 +139,7 @@ async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64
         StartAt::Offset(offset) => offset,
         StartAt::Last(count) => of.next_offset.saturating_sub(count).max(of.first_offset),
         StartAt::Time(moment) => {
-            let start = Start::Time(moment.since_1970_ms(now_ms));
+            let start = Start::Time(moment.unix_ms(now_ms));
             let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
             match topic.partition(of.partition).fetch(fetch).await {
                 Err(error) if error.out_of_range().is_some() => of.next_offset,
@@ -158,8 +168,13 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
         Ok((group, what))
     };
     if !args.yes {
-        confirm_current(async || Ok(Some(describe().await?.1))).await?;
+        let deleted = async || {
+            let (_, what) = describe().await?;
+            Ok(Some(what))
+        };
+        confirm_current(deleted).await?;
     }
+
     let (group, what) = describe().await?;
     client.delete_group(&args.name, args.topic.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))

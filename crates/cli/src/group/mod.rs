@@ -1,4 +1,4 @@
-//! `seedlog group`: lists, describes, moves and deletes consumer groups.
+//! `seedlog group`: lists, describes and deletes consumer groups, and resets their offsets.
 
 pub mod change;
 pub mod show;

@@ -42,7 +42,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
 
     let row = |group: &Group| {
         let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
-        let (members, lag) = (group.members.len().to_string(), lag(group).to_string());
+        let members = group.members.len().to_string();
+        let lag = lag(group).to_string();
         [group.name.clone(), state(group).to_owned(), members, lag, topics.join(",")]
     };
     let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], groups.iter().map(row));
@@ -62,6 +63,7 @@ fn as_text(group: &Group) -> String {
         ("strategy", shown(&group.strategy)),
         ("lag", counted(lag(group), "record")),
     ];
+
     let mut text: String = facts.iter().map(|(name, value)| format!("{name:10}  {value}\n")).collect();
     if !group.members.is_empty() {
         let row = |member: &GroupMember| {
@@ -71,8 +73,10 @@ fn as_text(group: &Group) -> String {
         let rows = table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row));
         text += &format!("\n{rows}");
     }
+
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
-        let (partition, end) = (it.partition.to_string(), it.next_offset.to_string());
+        let partition = it.partition.to_string();
+        let end = it.next_offset.to_string();
         [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), shown(&it.member_id)]
     };
     let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row));
@@ -83,6 +87,7 @@ fn as_text(group: &Group) -> String {
     if partitions(group).any(|(_, it)| it.offset > Some(it.next_offset)) {
         text += "\nAn offset is past the end, so the group may skip records. `seedlog group seek` corrects it.\n";
     }
+
     let missed = partitions(group).map(|(_, it)| it.first_offset.saturating_sub(it.offset.unwrap_or(u64::MAX)));
     match missed.fold(0, u64::saturating_add) {
         0 => text,
@@ -113,7 +118,10 @@ fn lag(group: &Group) -> u64 {
 
 /// The fields have the names of the HTTP API.
 pub fn as_json(group: &Group) -> Value {
-    let member = |GroupMember { id, instance_id, client_id, host }: &GroupMember| json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host });
+    let member = |member: &GroupMember| {
+        let GroupMember { id, instance_id, client_id, host } = member;
+        json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host })
+    };
     let partition = |(topic, it): (&GroupTopic, &GroupPartition)| {
         json!({
             "topic": topic.name,

@@ -12,11 +12,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tonic::codegen::Service as _;
 
-/// Each connection can hold an unread answer of about 1 MiB. A further connection closes the oldest one, so that idle
+/// Each connection can hold an unread response of about 1 MiB. A further connection closes the oldest one, so that idle
 /// connections never delay a health check.
 const CONNECTIONS_MAX: usize = 16;
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// A connection has this long for its only request and the answer.
+/// A connection has this long for its only request and the response.
 const CONNECTED_MAX: Duration = Duration::from_secs(10);
 /// How long a stopping hook waits for its connections.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -24,7 +24,8 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// Serves until `stop` returns.
 pub async fn serve(listener: TcpListener, router: Router, stop: impl Future<Output = ()>) {
-    let (mut tasks, mut oldest_first) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+    let mut tasks = JoinSet::new();
+    let mut oldest_first = VecDeque::<AbortHandle>::new();
     let mut stop = pin!(stop);
     loop {
         let accepted = seedlog_runtime::select! {
@@ -46,6 +47,7 @@ pub async fn serve(listener: TcpListener, router: Router, stop: impl Future<Outp
         }
         oldest_first.push_back(tasks.spawn(serve_one(socket, router.clone())));
     }
+
     drop(listener);
     // Metacontroller repeats a request that was cut off.
     let _ = clock::timeout(DRAIN_MAX, async { while tasks.join_next().await.is_some() {} }).await;

@@ -61,16 +61,21 @@ type Handler = fn(&Value) -> Result<Value, services::BadRequest>;
 /// Reads one request at a time, so that the hook needs the memory of one.
 async fn serve(body: Body, hook: Handler) -> Response {
     static TURN: Mutex<()> = Mutex::const_new(());
-    let read = async { (TURN.lock().await, read(body).await) };
+    let read = async {
+        let turn = TURN.lock().await;
+        let body = read(body).await;
+        (turn, body)
+    };
     match clock::timeout(READ_TIME_MAX, read).await {
-        Ok((_turn, body)) => body.map(|body| answer(&body, hook)).into_response(),
+        Ok((_turn, body)) => body.map(|body| respond(&body, hook)).into_response(),
         Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_TIME_MAX:?}\n")).into_response(),
     }
 }
 
 /// Copies each chunk. axum's extractors keep all chunks, and a chunk of one byte can hold a whole read buffer.
 async fn read(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
-    let (mut chunks, mut whole) = (body.into_data_stream(), Vec::new());
+    let mut chunks = body.into_data_stream();
+    let mut whole = Vec::new();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(|error| (StatusCode::BAD_REQUEST, format!("cannot read the body: {error}\n")))?;
         if whole.len() + chunk.len() > BODY_BYTES_MAX {
@@ -82,10 +87,10 @@ async fn read(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
 }
 
 /// Metacontroller reports the text of a refusal as an event of the StatefulSet.
-fn answer(body: &[u8], hook: Handler) -> Response {
-    let answer = services::check_values(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
-    match answer {
-        Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer.to_string()).into_response(),
+fn respond(body: &[u8], hook: Handler) -> Response {
+    let response = services::check_values(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
+    match response {
+        Ok(response) => ([(header::CONTENT_TYPE, "application/json")], response.to_string()).into_response(),
         Err(refused) => {
             tracing::warn!("refused a request: {refused}");
             (StatusCode::BAD_REQUEST, format!("{refused}\n")).into_response()

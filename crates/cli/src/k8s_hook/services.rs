@@ -1,4 +1,4 @@
-//! The answers to the two hooks. They depend on the request alone.
+//! The responses to the two hooks. They depend on the request alone.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ const PODS_MAX: u64 = 1000;
 const NAME_BYTES_MAX: usize = 253;
 /// The services of all pods together, as JSON.
 const SERVICES_BYTES_MAX: u64 = 1 << 20;
-/// The JSON values of a request or an answer. Each takes up to 700 bytes of memory.
+/// The JSON values of a request or a response. Each takes up to 700 bytes of memory.
 const VALUES_MAX: u64 = 30_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -48,10 +48,12 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     if name.len() > NAME_BYTES_MAX {
         return Err(BadRequest::LongName { bytes: name.len() });
     }
+
     // The name becomes a part of JSON text, where other characters could add values that nobody has counted.
     if let Some(other) = name.chars().find(|it| !(it.is_ascii_alphanumeric() || "-.".contains(*it))) {
         return Err(BadRequest::NameCharacter(other));
     }
+
     let template = object["metadata"]["annotations"][ANNOTATION].as_str();
     let template = template.ok_or(BadRequest::Missing("annotation seedlog/service-per-pod"))?;
     let number = |value: &Value, default| value.as_u64().unwrap_or(default);
@@ -59,10 +61,12 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     if pods > PODS_MAX {
         return Err(BadRequest::TooMany { name: name.to_owned(), pods });
     }
+
     let bytes = pods.max(1) * (template.len() + template.matches(POD).count() * name.len()) as u64;
     if bytes > SERVICES_BYTES_MAX {
         return Err(BadRequest::TooLarge { bytes });
     }
+
     check_values(template.as_bytes(), pods.max(1))?;
     check(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
     // Kubernetes has 32 bits for this number.
@@ -122,8 +126,8 @@ mod tests {
     fn each_pod_gets_a_service_of_its_name() {
         let mut request = request(2);
         let names = |request: &Value| {
-            let answer = sync(request).unwrap();
-            let services = answer["attachments"].as_array().unwrap().iter();
+            let response = sync(request).unwrap();
+            let services = response["attachments"].as_array().unwrap().iter();
             let names = services.map(|service| service["metadata"]["name"].as_str().unwrap().to_owned());
             names.collect::<Vec<_>>()
         };
@@ -162,7 +166,8 @@ mod tests {
 
     #[test]
     fn the_size_of_the_services_is_counted_before_they_are_made() {
-        let (mut long_name, mut long_service) = (request(1000), request(1000));
+        let mut long_name = request(1000);
+        let mut long_service = request(1000);
         long_name["object"]["metadata"]["name"] = json!("n".repeat(NAME_BYTES_MAX));
         long_name["object"]["metadata"]["annotations"][ANNOTATION] = json!(POD.repeat(5));
         long_service["object"]["metadata"]["annotations"][ANNOTATION] = json!(" ".repeat(2000));

@@ -1,4 +1,4 @@
-//! Which lines the log has. `--log` sets it at the start, and `seedlog node log-level` changes it.
+//! The log filter. `--log` sets it at startup, and `seedlog node log-level` changes it.
 
 use super::Logs;
 use tracing::Level;
@@ -44,6 +44,7 @@ impl Logs {
         if directives.is_empty() {
             return Ok(before);
         }
+
         let filter = EnvFilter::try_new(&before).map_err(|error| failed(&error))?;
         let filter = directives.into_iter().fold(filter, EnvFilter::add_directive);
         let after = filter.to_string();
@@ -55,12 +56,14 @@ impl Logs {
                 after.len()
             ));
         }
+
         let log_change = || tracing::info!(%before, %after, "the levels of the log have changed");
         // Either filter may hide the line.
         let is_visible = tracing::enabled!(Level::INFO);
         if is_visible {
             log_change();
         }
+
         self.filter.reload(filter).map_err(|error| failed(&error))?;
         if !is_visible {
             log_change();
@@ -71,10 +74,14 @@ impl Logs {
 
 fn directive(given: &str) -> Result<Directive, String> {
     let wrong = |why: String| Err(format!("{given:?}: {why}; an example: seedlog_raft=debug"));
-    let (module, level) = given.split_once('=').map_or((None, given), |(module, level)| (Some(module), level));
+    let (module, level) = match given.split_once('=') {
+        Some((module, level)) => (Some(module), level),
+        None => (None, given),
+    };
     if !LEVELS.contains(&level.to_lowercase().as_str()) {
         return wrong(format!("{level:?} is no level; the levels are {}", LEVELS.join(", ")));
     }
+
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_unknown = |name: &str| name.starts_with("seedlog") && !MODULES.contains(&name);
     if let Some(module) = module.filter(|it| !it.split("::").all(is_name) || it.split("::").take(1).any(is_unknown)) {

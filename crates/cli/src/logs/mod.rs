@@ -1,8 +1,8 @@
 //! The log of this process, on stderr: text for people, or JSON for programs. Its levels can change while the process
 //! runs, and its newest lines stay in memory for a bug report.
 //!
-//! A line shows the `tracing` span in which it was written. So the lines of a call have what the call's span has, such as
-//! a trace id.
+//! A line shows the `tracing` span in which it was written. So the lines of a call have what the call's span has, such
+//! as a trace id.
 
 mod levels;
 mod recent;
@@ -50,6 +50,7 @@ impl Logs {
             LogFormat::Auto => is_service && !is_terminal,
             format => format == LogFormat::Json,
         };
+
         let (filter, handle) = reload::Layer::new(levels::parse(if is_service { "info" } else { "warn" }, filter)?);
         let recent = Arc::new(Recent::default());
         let lines = lines(is_json, is_terminal, recent.clone());
@@ -76,10 +77,7 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
     let layer = fmt::layer().with_writer(recent).with_ansi(has_colours && !is_json);
-    match is_json {
-        true => layer.json().flatten_event(true).with_span_list(false).boxed(),
-        false => layer.boxed(),
-    }
+    if is_json { layer.json().flatten_event(true).with_span_list(false).boxed() } else { layer.boxed() }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::Mutex;
 
-/// Enough for some thousand lines, and small beside the memory of a node.
+/// Enough for a few thousand lines, and small beside the memory of a node.
 const BYTES_MAX: usize = 256 << 10;
 
 #[derive(Debug, Default)]

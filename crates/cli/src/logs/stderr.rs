@@ -1,5 +1,5 @@
-//! Writes lines to stderr on a thread of its own. A node must go on when nobody reads its log, or when the log is a file
-//! on a disk that hangs.
+//! Writes lines to stderr on a dedicated thread. A node must keep running when nobody reads its log, or when the log
+//! file is on a disk that hangs.
 
 use crate::output::counted;
 use seedlog_runtime::clock;
@@ -77,7 +77,7 @@ pub fn flush() {
 }
 
 fn queue() -> MutexGuard<'static, Queue> {
-    // The hook for panics logs, too.
+    // The panic hook logs, too.
     QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -102,8 +102,10 @@ fn write_queued() {
         let next = waited.unwrap_or_else(PoisonError::into_inner).lines.pop_front().unwrap_or_default();
         write_now(&next);
         let mut queue = queue();
-        (queue.bytes, queue.has_stopped) = (queue.bytes - next.len(), false);
-        if let dropped @ 1.. = std::mem::take(&mut queue.dropped) {
+        queue.bytes -= next.len();
+        queue.has_stopped = false;
+        let dropped = std::mem::take(&mut queue.dropped);
+        if dropped > 0 {
             let missing = format!("nobody read this log for a while, so it lacks {}", counted(dropped, "line"));
             queue.push(line("WARN", missing).into_bytes());
         }

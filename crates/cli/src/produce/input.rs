@@ -1,6 +1,6 @@
 //! Reads the input file or stdin in chunks, on a thread that may block.
 
-// These rules are for the log's files. The input may be any file, also a pipe or a terminal.
+// These lints are for the log's files. The input may be any file, also a pipe or a terminal.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 use bytes::Bytes;
@@ -36,9 +36,12 @@ impl Input {
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+
         let bytes = metadata.is_file().then_some(metadata.len());
-        // Stdin need not be at the start of its file.
-        Ok(Input::new(WholeFile { file, bytes: bytes.unwrap_or(0) }, bytes.filter(|_| !is_stdin), CHUNK_BYTES))
+        let reader = WholeFile { file, bytes: bytes.unwrap_or(0) };
+        // Stdin may not be positioned at the start of its file.
+        let input_bytes = if is_stdin { None } else { bytes };
+        Ok(Input::new(reader, input_bytes, CHUNK_BYTES))
     }
 
     /// Input that has ended.
@@ -48,7 +51,8 @@ impl Input {
 
     /// Reads the next chunk, as soon as there is any input. `None` is the end. Dropping the future ends the input.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
-        let (mut reader, chunk_bytes) = (std::mem::replace(&mut self.reader, Box::new(io::empty())), self.chunk_bytes);
+        let mut reader = std::mem::replace(&mut self.reader, Box::new(io::empty()));
+        let chunk_bytes = self.chunk_bytes;
         let (reader, mut chunk, read) = seedlog_runtime::blocking(move || {
             let mut chunk = vec![0; chunk_bytes];
             loop {
@@ -65,7 +69,7 @@ impl Input {
     }
 }
 
-/// Fails at the end of a file that has become shorter than `bytes`, as after a rotation of logs.
+/// Fails at the end of a file that has become shorter than `bytes`, as after log rotation.
 struct WholeFile {
     file: File,
     bytes: u64,

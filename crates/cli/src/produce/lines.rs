@@ -1,4 +1,4 @@
-//! Cuts the input into lines.
+//! Splits the input into lines.
 
 use bytes::{Bytes, BytesMut};
 
@@ -40,6 +40,7 @@ impl Lines {
             self.skips = false;
             self.complete += 1;
         }
+
         while let Some(at) = chunk.iter().position(|byte| *byte == b'\n') {
             let line = chunk.split_to(at + 1);
             lines.push(if self.partial.is_empty() {
@@ -49,6 +50,7 @@ impl Lines {
                 self.partial.split().freeze()
             });
         }
+
         self.complete += lines.len() as u64;
         self.partial.extend_from_slice(&chunk);
         let number = self.complete + 1;

@@ -1,6 +1,6 @@
 //! `seedlog produce`: appends the lines of a file as records.
 //!
-//! Many lines are in flight at the same time. The command ends at the first line that fails, so that each partition
+//! Many lines are in flight at the same time. The command stops at the first line that fails, so that each partition
 //! has a prefix of its lines, each line once (other producers may write between the lines).
 
 mod input;
@@ -137,21 +137,27 @@ pub async fn run(args: Produce, format: Output) -> Exit {
 
 async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Exit {
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
-    let (mut resumed, input) = if args.resume {
-        let (progress, input) =
-            Progress::open(args.file.clone(), args.partition, args.accept_copy, record_flags(args)).await?;
-        (Some(progress), input)
+    let mut resumed = None;
+    let input = if args.resume {
+        let flags = record_flags(args);
+        let (progress, input) = Progress::open(args.file.clone(), args.partition, args.accept_copy, flags).await?;
+        resumed = Some(progress);
+        input
+    } else if args.messages.is_empty() {
+        open(&args.file)?
     } else {
-        (None, if args.messages.is_empty() { open(&args.file)? } else { Input::none() })
+        Input::none()
     };
+
     // From here on the command always prints a summary.
     let mut signals = Signals::install()?;
     let mut summary = Summary { resumes: args.resume, ..Summary::default() };
     let found = seedlog_runtime::select! {
         () = signals.next() => Err(summary::failure(&Why::Interrupted, &summary, false)),
-        found = find(args, resumed.as_mut()) => found,
+        found = find_destination(args, resumed.as_mut()) => found,
     };
-    let Found { cluster, options, limits, has_several_partitions } = match found {
+
+    let Destination { cluster, options, limits, has_several_partitions } = match found {
         Ok(found) => found,
         Err(failure) => {
             summary.print(format)?;
@@ -166,6 +172,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         Some(_) => crate::progress::bar(input_bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
         None => crate::progress::bar(None, "{spinner} {bytes} {bytes_per_sec}"),
     };
+
     let skipped = Arc::new(AtomicU64::new(0));
     let messages = args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect();
     let sender = Sender {
@@ -178,31 +185,32 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         skips: args.continue_on_error,
         skipped: skipped.clone(),
     };
-    let (why, sent_all) = pump(input, sender, resumed.as_mut(), signals, &mut summary, &progress).await;
+
+    let Ended { why, sent_all } = pump(input, sender, resumed.as_mut(), signals, &mut summary, &progress).await;
     progress.finish_and_clear();
     if !args.resume {
         // Only retries within this run can count as repeated. The user does not need their number.
         summary.repeated = 0;
     }
+
     summary.print(format)?;
     if let Some(progress) = resumed {
         progress.finish(&cluster, summary.acked).await?;
     }
-    match why {
-        None => match skipped.load(Ordering::Relaxed) {
-            0 => Ok(ExitCode::SUCCESS),
-            skipped => Err(Failure::new(format!("{} skipped, all others are in the log", counted(skipped, "line")))),
-        },
-        Some(why) => {
-            let why = match why {
-                // The node counts the key and the headers, too.
-                Why::Answer(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => Why::TooLarge { max },
-                why => why,
-            };
-            // All lines may have been sent before the end of the input was read.
-            let sent_all = sent_all || args.whole || input_bytes == Some(summary.input_bytes);
-            Err(summary::failure(&why, &summary, sent_all))
-        }
+    if let Some(why) = why {
+        let why = match why {
+            // The node counts the key and the headers, too.
+            Why::Response(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => Why::TooLarge { max },
+            why => why,
+        };
+        // All lines may have been sent before the end of the input was read.
+        let sent_all = sent_all || args.whole || input_bytes == Some(summary.input_bytes);
+        return Err(summary::failure(&why, &summary, sent_all));
+    }
+
+    match skipped.load(Ordering::Relaxed) {
+        0 => Ok(ExitCode::SUCCESS),
+        skipped => Err(Failure::new(format!("{} skipped, all others are in the log", counted(skipped, "line")))),
     }
 }
 
@@ -212,6 +220,7 @@ fn open(file: &Path) -> Result<Input, Failure> {
     if file.as_os_str() == "-" && io::stdin().is_terminal() {
         eprintln!("seedlog: each line that you type is a record; Ctrl-D ends the input");
     }
+
     Input::open(file).map_err(|error| {
         let is_path = file.components().count() > 1 || file.extension().is_some();
         let hint = match error.kind() {
@@ -236,7 +245,7 @@ fn record_flags(args: &Produce) -> Vec<String> {
     flags.into_iter().flatten().chain(args.headers.iter().map(|header| format!("--header {header}"))).collect()
 }
 
-struct Found {
+struct Destination {
     /// Addresses the topic, and the partition if the user has named one.
     cluster: Cluster,
     options: ProducerOptions,
@@ -245,9 +254,10 @@ struct Found {
     has_several_partitions: bool,
 }
 
-async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, Failure> {
+async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Result<Destination, Failure> {
     let (cluster, delivery_timeout) = connect::cluster(&args.cluster).await?;
-    let (cluster, addr) = (cluster.topic(&args.topic), args.cluster.servers.shown());
+    let cluster = cluster.topic(&args.topic);
+    let addr = args.cluster.servers.shown();
     let mut options = ProducerOptions {
         delivery_timeout,
         compression: args.compression,
@@ -257,6 +267,7 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
         fencing_token: args.fencing_token,
         ..ProducerOptions::default()
     };
+
     let describe = async || {
         let described = match (args.partition, args.expect_offset) {
             // A new topic would not have this partition or offset.
@@ -278,19 +289,22 @@ async fn find(args: &Produce, resumed: Option<&mut Progress>) -> Result<Found, F
             described
         }
     };
+
     let topic = described.topic.clone().unwrap_or_default();
     let mut cluster = cluster.topic_id(topic.id);
     if args.partition.is_some() || args.expect_offset.is_some() {
-        cluster = cluster.partition(crate::topic::partition(&topic, args.partition)?.0);
+        let (number, _) = crate::topic::partition(&topic, args.partition)?;
+        cluster = cluster.partition(number);
     }
+
     // When a node refuses a line, other partitions may have later lines already.
     let has_several_partitions = topic.partitions.len() > 1;
     let checks_size = has_several_partitions || args.resume || args.continue_on_error;
     let limits = checks_size.then_some(described);
-    Ok(Found { cluster, options, limits, has_several_partitions })
+    Ok(Destination { cluster, options, limits, has_several_partitions })
 }
 
-/// Says so if this creates the topic, because the name may be a typing mistake.
+/// Says so if this creates the topic, because the name may be a typo.
 async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTopicResponse, Error> {
     let before = if name == DEFAULT_TOPIC { None } else { cluster.describe().await.err() };
     let similar = match before {
@@ -304,8 +318,15 @@ async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTop
     Ok(described)
 }
 
-/// Sends the input and counts the outcome of each record. Returns why the command stopped early, if it did, and
-/// whether the whole input was sent.
+/// How sending ended.
+struct Ended {
+    /// Why the command stopped early, if it did.
+    why: Option<Why>,
+    /// Whether the whole input was sent.
+    sent_all: bool,
+}
+
+/// Sends the input and counts the outcome of each record.
 async fn pump(
     input: Input,
     sender: Sender,
@@ -313,45 +334,24 @@ async fn pump(
     mut signals: Signals,
     summary: &mut Summary,
     progress: &ProgressBar,
-) -> (Option<Why>, bool) {
+) -> Ended {
     let (sent, unsettled) = mpsc::unbounded_channel();
     let mut unsettled = Unsettled::new(unsettled, resumed.is_some());
-    let mut sending = Box::pin(send(input, sender, resumed, sent));
-    let mut sent_all = false;
-    let mut why = {
-        let mut settling = pin!(settle(&mut unsettled, summary, progress));
-        let ended = seedlog_runtime::select! {
-            failed = &mut settling => Err(failed.map(Why::Answer)),
-            () = signals.next() => Err(Some(Why::Interrupted)),
-            ended = &mut sending => Ok(ended),
-        };
-        // A read of stdin may still be running. Its lines are not sent, but the producer still sends the lines that it
-        // has accepted.
-        drop(sending);
-        match ended {
-            Err(failed) => failed,
-            Ok(ended) => {
-                sent_all = ended.is_ok();
-                let broken = ended.err();
-                let failed = seedlog_runtime::select! {
-                    failed = settling => failed.map(Why::Answer),
-                    () = signals.next() => Some(Why::Interrupted),
-                };
-                // A line that was sent comes before the line at which the input ended. The user must go on from there.
-                failed.or(broken)
-            }
-        }
-    };
+    let sending = send(input, sender, resumed, sent);
+    let settling = settle(&mut unsettled, summary, progress);
+    let Ended { mut why, mut sent_all } = until_first_failure(sending, settling, &mut signals).await;
+
     if matches!(why, Some(Why::Interrupted)) && unsettled.has_more() {
         eprintln!("stopping: waiting for the answers to the records that were sent (a second signal stops at once)");
     }
+
     // With several partitions, acknowledged lines can follow refused ones, so each refused line must count.
     let refuses_the_rest = !summary.has_several_partitions
-        && matches!(&why, Some(Why::Answer(Error::Server(refused))) if refused.is_final_for_the_producer());
+        && matches!(&why, Some(Why::Response(Error::Server(refused))) if refused.is_final_for_the_producer());
     loop {
         let settled = seedlog_runtime::select! {
             settled = unsettled.next() => settled,
-            // A further signal: do not wait for answers that may take long.
+            // A further signal: do not wait for responses that may take long.
             () = signals.next() => break,
         };
         let Some((settled, place)) = settled else { break };
@@ -361,14 +361,39 @@ async fn pump(
             continue;
         }
         if let Some(failed) = summary.count(settled, place, progress) {
-            why = why.or(Some(Why::Answer(failed)));
+            why = why.or(Some(Why::Response(failed)));
         }
     }
+
     // Records remain here only if a signal ended the loop.
     for Sent { place, .. } in unsettled.rest() {
         summary.count_unknown(place);
     }
-    (why, sent_all)
+    Ended { why, sent_all }
+}
+
+/// Sends records and counts their outcomes concurrently, until all are acknowledged, one fails, or a signal arrives.
+async fn until_first_failure(
+    sending: impl Future<Output = Result<(), Why>>,
+    settling: impl Future<Output = Option<Error>>,
+    signals: &mut Signals,
+) -> Ended {
+    let mut settling = pin!(settling);
+    // An early return drops `sending`, possibly during a read of stdin. Those lines are not sent, but the producer
+    // still sends the lines that it has accepted.
+    let sent = seedlog_runtime::select! {
+        failed = &mut settling => return Ended { why: failed.map(Why::Response), sent_all: false },
+        () = signals.next() => return Ended { why: Some(Why::Interrupted), sent_all: false },
+        sent = sending => sent,
+    };
+    let sent_all = sent.is_ok();
+
+    let failed = seedlog_runtime::select! {
+        failed = settling => failed.map(Why::Response),
+        () = signals.next() => Some(Why::Interrupted),
+    };
+    // A failed record precedes the line at which sending stopped, so the user must continue from that record.
+    Ended { why: failed.or(sent.err()), sent_all }
 }
 
 /// Counts the outcomes until a record fails or all records are in the log.

@@ -40,6 +40,7 @@ impl Template {
         if key_delimiter == Some("") {
             return Err(Failure::usage("--key-delimiter is empty; an example: --key-delimiter :"));
         }
+
         let header = |given: &String| match given.split_once('=') {
             Some((name, value)) if !name.is_empty() => {
                 Ok(Header { name: name.to_owned(), value: Bytes::copy_from_slice(value.as_bytes()) })
@@ -59,12 +60,16 @@ impl Template {
     /// # Errors
     /// If the input should be JSON and is not a record.
     pub fn record(&self, input: &Bytes, number: u64) -> Result<Record, BadRecord> {
-        if !self.json {
-            // A byte order mark would move the first key to another partition. A value keeps all its bytes.
-            let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
-            let (key, value) = self.cut(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
-            return Ok(Record { value, key, headers: self.headers.clone(), ..Record::default() });
+        if self.json {
+            return self.json_record(input, number);
         }
+        // A byte order mark would move the first key to another partition. A value keeps all its bytes.
+        let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
+        let (key, value) = self.cut(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
+        Ok(Record { value, key, headers: self.headers.clone(), ..Record::default() })
+    }
+
+    fn json_record(&self, input: &Bytes, number: u64) -> Result<Record, BadRecord> {
         let bad = |why: String| BadRecord { number, why };
         let given: Given = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
         // A field is base64, and the field with `_text` in its name is text.
@@ -82,14 +87,17 @@ impl Template {
             let value = decoded("value", header.value.as_deref(), header.value_text.as_deref())?;
             headers.push(Header { name: header.name.clone(), value: needed("value_text in a header", value)? });
         }
+
         if headers.len() > seedlog_api::HEADERS_MAX {
             return Err(bad(format!("it has {} headers, the limit is {}", headers.len(), seedlog_api::HEADERS_MAX)));
         }
+
         let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?.or_else(|| self.key.clone());
         let tombstone = given.value == Some(None);
         let value =
             decoded("value", given.value.map(Option::unwrap_or_default).as_deref(), given.value_text.as_deref())?;
-        let (value, timestamp_ms) = (needed("value_text", value)?, given.timestamp_ms);
+        let value = needed("value_text", value)?;
+        let timestamp_ms = given.timestamp_ms;
         Ok(Record { value, key, tombstone, headers, timestamp_ms, r#type: given.r#type, ..Record::default() })
     }
 

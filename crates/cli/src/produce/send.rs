@@ -1,4 +1,4 @@
-//! Cuts the input into records and gives them to the client library's producer.
+//! Splits the input into records and gives them to the client library's producer.
 
 use super::input::Input;
 use super::lines::{LINE_BYTES_MAX, Lines, TooLong};
@@ -41,6 +41,7 @@ impl Unsettled {
         if self.next.is_none() {
             self.next = Some(self.sent.recv().await?);
         }
+
         let Sent { delivery, place } = self.next.as_mut()?;
         let settled = match delivery {
             Some(delivery) => match delivery.await {
@@ -49,6 +50,7 @@ impl Unsettled {
             },
             None => Ok(None),
         };
+
         let settled = (settled, *place);
         self.next = None;
         Some(settled)
@@ -84,15 +86,17 @@ pub struct Sender {
 /// Sends the input. Ends early at a line that cannot be a record, and when the producer takes no more records.
 pub async fn send(input: Input, sender: Sender, resumed: Option<&mut Progress>, sent: Queue) -> Result<(), Why> {
     let sending = async {
-        match sender.whole {
-            _ if !sender.messages.is_empty() => messages(&sender, &sent).await,
-            true => whole(input, &sender, &sent).await,
-            false => lines(input, &sender, resumed, &sent).await,
+        if !sender.messages.is_empty() {
+            messages(&sender, &sent).await
+        } else if sender.whole {
+            whole(input, &sender, &sent).await
+        } else {
+            lines(input, &sender, resumed, &sent).await
         }
     };
     seedlog_runtime::select! {
         ended = sending => ended,
-        why = sender.producer.ended() => Err(Why::Answer(why)),
+        why = sender.producer.ended() => Err(Why::Response(why)),
     }
 }
 
@@ -135,6 +139,7 @@ async fn lines(mut input: Input, sender: &Sender, mut resumed: Option<&mut Progr
             lines.skip();
         }
     }
+
     let number = lines.next_number();
     match lines.end() {
         Some(_) if resumed.is_some() => Err(Why::NoNewline { number }),
@@ -147,13 +152,13 @@ impl Sender {
     /// Makes a record of line `number`. `is_checked`: the line has passed the limit before, which may be lower by now.
     fn record(&self, line: &Bytes, number: u64, is_checked: bool) -> Result<Record, Why> {
         let record = self.template.record(line, number).map_err(Why::Record)?;
-        let exceeded =
-            self.limits.as_ref().filter(|limits| !is_checked && !limits.has_room_for(&record, self.compression));
-        match exceeded.map(|limits| limits.record_bytes_max as usize) {
-            Some(max) if self.whole => Err(Why::TooLarge { max }),
-            Some(max) => Err(Why::Line(TooLong { number, max })),
-            None => Ok(record),
+        let Some(limits) = &self.limits else { return Ok(record) };
+        if is_checked || limits.has_room_for(&record, self.compression) {
+            return Ok(record);
         }
+
+        let max = limits.record_bytes_max as usize;
+        if self.whole { Err(Why::TooLarge { max }) } else { Err(Why::Line(TooLong { number, max })) }
     }
 
     /// Skips a line that cannot be a record, or ends the command.
@@ -180,12 +185,16 @@ impl Sender {
             Ok(record) => record,
             Err(why) => return self.skip(why),
         };
-        let delivery = match resumed.map(|progress| progress.route(number, &record)) {
+
+        let delivery = match resumed {
             None => Some(self.producer.send(record).await),
-            Some(Some(partition)) => Some(self.producer.send_to(partition, record).await),
-            Some(None) => None,
+            Some(progress) => match progress.route(number, &record) {
+                Some(partition) => Some(self.producer.send_to(partition, record).await),
+                None => None,
+            },
         };
-        let delivery = delivery.transpose().map_err(Why::Answer)?;
+
+        let delivery = delivery.transpose().map_err(Why::Response)?;
         // After an interrupt the receiver may be gone, because the command no longer waits for outcomes.
         _ = sent.send(Sent { delivery, place: Place { line: number, bytes: input_bytes } });
         Ok(())

@@ -1,4 +1,4 @@
-//! What became of the records of a `seedlog produce`: counted, and reported to the user.
+//! Counts the outcomes of the records of `seedlog produce`, and reports them to the user.
 
 use super::lines::TooLong;
 use crate::failure::{FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
@@ -23,7 +23,7 @@ pub struct Summary {
     pub repeated: u64,
     /// Refused: certainly not in the log.
     pub not_written: u64,
-    /// Sent but not answered: maybe in the log.
+    /// Sent without a response: maybe in the log.
     pub unknown: u64,
     /// The size of all these records in the input.
     #[serde(skip)]
@@ -89,11 +89,13 @@ impl Summary {
             Some(only) if self.has_several_partitions => format!(", partition {only}"),
             _ => String::new(),
         };
+
         let offsets = match (self.first_offset, self.last_offset) {
             (Some(first), Some(last)) if first == last => format!(", offset {first}"),
             (Some(first), Some(last)) => format!(", offsets {first}..{}", last + 1),
             _ => String::new(),
         };
+
         let repeated = match self.repeated {
             0 => String::new(),
             1 => " (1 was already in the log)".to_owned(),
@@ -116,7 +118,7 @@ pub struct Place {
 #[derive(Debug, thiserror::Error)]
 pub enum Why {
     #[error("{0}")]
-    Answer(Error),
+    Response(Error),
     #[error("interrupted")]
     Interrupted,
     #[error("cannot read the input: {0}")]
@@ -135,7 +137,7 @@ pub enum Why {
 }
 
 /// What to do about a line that is too long.
-fn go_on(line: u64, resumes: bool) -> String {
+fn long_line_advice(line: u64, resumes: bool) -> String {
     if resumes {
         return "shorten or remove this line".to_owned();
     }
@@ -150,19 +152,21 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
         Why::Interrupted => INTERRUPTED,
         _ => FAILED,
     };
-    let is_forgotten = matches!(why, Why::Answer(Error::Server(ApiError::ProducerForgotten { .. })));
-    let is_lost = matches!(why, Why::Answer(Error::OtherHistory { .. }));
+
+    let is_forgotten = matches!(why, Why::Response(Error::Server(ApiError::ProducerForgotten { .. })));
+    let is_lost = matches!(why, Why::Response(Error::OtherHistory { .. }));
     let written = if is_lost { "acknowledged, maybe lost since then:" } else { "acknowledged, in the log:" };
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
         // The node names the record's place in the batch, but the user knows lines.
-        Why::Answer(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
+        Why::Response(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
-            format!("line {line} has {bytes} bytes, the limit is {max}; {}", go_on(line, *resumes))
+            format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
         }
-        Why::Line(too_long) => format!("{too_long}; {}", go_on(too_long.number, *resumes)),
+        Why::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, *resumes)),
         why => why.to_string(),
     };
+
     let mut message = format!(
         "{why}\n  {written:43}{acked}\n  {refused:43}{not_written}\n  sent and not \
          answered, maybe in the log:   {unknown}"

@@ -46,20 +46,24 @@ pub struct Recover {
 }
 
 pub fn run(args: Recover, format: Output) -> Exit {
-    let (from, to) = (absolute(&args.from)?, absolute(&args.to)?);
+    let from = absolute(&args.from)?;
+    let to = absolute(&args.to)?;
     let refused = |dir: &Path, why: String| Failure::usage(format!("{}: {why}; nothing was changed", dir.display()));
     if to.starts_with(&from) {
         return Err(refused(&to, "the new directory must be outside of the old one".to_owned()));
     }
+
     let disk = RealDisk::new();
     let _lock = crate::stopped::lock(&disk, &from).map_err(|why| refused(&from, why))?;
     let disk: Arc<dyn Disk> = Arc::new(disk);
     new_dir::check(&*disk, &to).map_err(Failure::usage)?;
+
     let survivor = Survivor::read(&disk, &from)?;
     print_message("WARN", &survivor);
     if !args.yes {
         confirm()?;
     }
+
     let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
     new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
     let (name, rpc_addr) = survivor.place();

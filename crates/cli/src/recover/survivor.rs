@@ -31,6 +31,7 @@ impl Survivor {
                 "{first}; `seedlog node verify` lists all damage; recover from another node or from a backup"
             )));
         };
+
         let identity = DataDir::read_identity(&**disk, dir).map_err(|error| refused(error.to_string()))?;
         let identity = identity.ok_or_else(|| refused("the file `identity` is missing".to_owned()))?;
         let stopped = StoppedNode::read(disk, dir, identity, &end.membership);
@@ -64,6 +65,7 @@ impl Survivor {
                  another leader after that."
             );
         }
+
         format!(
             "LOST: later records and changes of topics, if there were any. {others} could acknowledge them before \
              this node received them."
@@ -106,6 +108,7 @@ impl fmt::Display for Survivor {
         if let Some(last) = end.last {
             writeln!(f, "Newest entry: term {}, index {}.", last.term, last.index)?;
         }
+
         writeln!(f, "\nKept: these records, up to {}.\n{}", moment::shown(*time_ms as i64), topics_table(topics))?;
         if committed_records < appended_records {
             writeln!(

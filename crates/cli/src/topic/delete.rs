@@ -59,12 +59,14 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
     if args.offset > next_offset {
         return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
     }
+
     let deleted = args.offset.saturating_sub(first_offset);
     if deleted > 0 && !args.yes {
         // The log does not know the size of single records.
         let all = counted(next_offset - first_offset, "record");
         confirm(&format!("{deleted} of the {all} in partition {number} of {:?}", topic.name))?;
     }
+
     let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::change(&addr, error))?;
     let text = format!("deleted {}; the first offset is {first}\n", counted(deleted, "record"));
     output::change(format, &json!({ "first_offset": first }), &text)
@@ -76,6 +78,7 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
             "the topic \"default\" cannot be deleted; `seedlog topic trim` deletes its records",
         ));
     }
+
     let Opened { addr, client, .. } = args.topic.open().await?;
     let what = |topic: &Topic| {
         let records = counted(show::records(topic), "record");
@@ -84,7 +87,11 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
         format!("the topic {:?} and its {records}{size}", topic.name)
     };
     if !args.yes {
-        confirm_current(async || Ok(Some(what(&describe(&client, &addr).await?.0)))).await?;
+        let deleted = async || {
+            let (topic, _) = describe(&client, &addr).await?;
+            Ok(Some(what(&topic)))
+        };
+        confirm_current(deleted).await?;
     }
     let deleted = client.delete_topic().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &show::as_json(&deleted), &format!("deleted {}\n", what(&deleted)))

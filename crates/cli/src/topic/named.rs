@@ -21,13 +21,13 @@ pub struct Opened {
     /// Its calls fail if the topic is deleted, so a user's yes never applies to a later topic with the same name.
     pub client: Client,
     pub topic: Topic,
-    /// The rest of the node's answer.
+    /// The rest of the node's response.
     pub described: DescribeTopicResponse,
 }
 
 impl Named {
     /// # Errors
-    /// If no node answers, or the topic does not exist.
+    /// If no node responds, or the topic does not exist.
     pub async fn open(&self) -> Result<Opened, Failure> {
         let Found { addr, client, .. } = connect::node(&self.connection).await?;
         let client = client.topic(&self.name);
@@ -36,7 +36,7 @@ impl Named {
     }
 }
 
-/// The topic of `client` as it is now, and the rest of the answer of the node at `addr`.
+/// The topic of `client` as it is now, and the rest of the response of the node at `addr`.
 pub async fn describe(client: &Client, addr: &str) -> Result<(Topic, DescribeTopicResponse), Failure> {
     let mut described = client.describe().await.map_err(|error| Failure::call(addr, error))?;
     Ok((described.topic.take().unwrap_or_default(), described))
@@ -57,7 +57,8 @@ pub fn numbered(topic: &Topic) -> impl Iterator<Item = (u32, &Partition)> {
 /// # Errors
 /// If the topic lacks this partition, or has several and none is named.
 pub fn partition(topic: &Topic, given: Option<u32>) -> Result<(u32, &Partition), Failure> {
-    let (name, partitions) = (topic.name.clone(), topic.partitions.len() as u32);
+    let name = topic.name.clone();
+    let partitions = topic.partitions.len() as u32;
     if given.is_none() && partitions > 1 {
         return Err(Failure::usage(format!("{} with --partition", ApiError::PartitionRequired { name, partitions })));
     }

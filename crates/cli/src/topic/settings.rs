@@ -173,7 +173,8 @@ impl<T: FromStr> FromStr for Limit<T> {
 }
 
 pub async fn create(args: Create, format: Output) -> Exit {
-    let (settings, name) = (args.settings.change()?, &args.topic.name);
+    let settings = args.settings.change()?;
+    let name = &args.topic.name;
     let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
     let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::change(&addr, error))?;
     let partitions = counted(topic.partitions.len() as u64, "partition");
@@ -186,8 +187,10 @@ pub async fn create(args: Create, format: Output) -> Exit {
 pub async fn set(args: Set, format: Output) -> Exit {
     let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
     if args.none {
-        (change.bytes_max, change.age_ms_max) = (Some(0), Some(0));
+        change.bytes_max = Some(0);
+        change.age_ms_max = Some(0);
     }
+
     let Opened { addr, client, .. } = args.topic.open().await?;
     let what = async || {
         let (topic, described) = describe(&client, &addr).await?;
@@ -196,6 +199,7 @@ pub async fn set(args: Set, format: Output) -> Exit {
     if !args.yes {
         confirm_current(what).await?;
     }
+
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
     let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();
     let lines = [
@@ -221,29 +225,36 @@ pub async fn fence(args: Fence, format: Output) -> Exit {
 fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
     /// The leader counts the time once a minute.
     const UNCOUNTED_MS_MAX: u64 = 65_000;
-    let (stored, records) = (topic.retention.unwrap_or_default(), show::records(topic));
+    let stored = topic.retention.unwrap_or_default();
+    let records = show::records(topic);
     let all = counted(records, "record");
     if show::keeps_all(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
         return None;
     }
+
     let now = if show::keeps_all(&topic.cleanup_policy) { Retention::default() } else { stored };
     let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max.min(log_age_ms) } else { log_age_ms };
-    let shorter = change.age_ms_max.or(Some(stored.age_ms_max)).filter(|ms| (1..oldest_ms).contains(ms));
-    let by_age = shorter.map(|ms| format!("the records older than {} (at most {all})", Age(ms)));
-    // The leader trims at the ends of segments, and leaves at least half of the limit.
-    let above =
-        |max: u64| topic.partitions.iter().filter(|it| it.bytes > max).map(|it| it.bytes - max / 2).sum::<u64>();
-    let limit = change.bytes_max.or(Some(stored.bytes_max)).filter(|max| *max > 0 && *max != now.bytes_max);
-    let by_size = limit.and_then(|max| match above(max) {
-        _ if show::is_estimated(topic) && (now.bytes_max == 0 || max < now.bytes_max) => {
-            Some(format!("the oldest records of each partition above {max} bytes (at most {all})"))
+    let age_ms_max = change.age_ms_max.unwrap_or(stored.age_ms_max);
+    let mut deleted = Vec::new();
+    if (1..oldest_ms).contains(&age_ms_max) {
+        deleted.push(format!("the records older than {} (at most {all})", Age(age_ms_max)));
+    }
+
+    let max = change.bytes_max.unwrap_or(stored.bytes_max);
+    if max > 0 && max != now.bytes_max {
+        let is_lowered = now.bytes_max == 0 || max < now.bytes_max;
+        // The leader trims at segment boundaries, and leaves at least half of the limit.
+        let too_large = topic.partitions.iter().filter(|partition| partition.bytes > max);
+        let excess: u64 = too_large.map(|partition| partition.bytes - max / 2).sum();
+        if is_lowered && show::is_estimated(topic) {
+            deleted.push(format!("the oldest records of each partition above {max} bytes (at most {all})"));
+        } else if excess > 0 {
+            deleted.push(format!("the oldest records, up to about {excess} bytes"));
         }
-        0 => None,
-        excess => Some(format!("the oldest records, up to about {excess} bytes")),
-    });
-    let both: Vec<String> = by_age.into_iter().chain(by_size).collect();
-    (records > 0 && !both.is_empty()).then(|| both.join(" and "))
+    }
+
+    (records > 0 && !deleted.is_empty()).then(|| deleted.join(" and "))
 }
 
 #[cfg(test)]

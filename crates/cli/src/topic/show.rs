@@ -61,6 +61,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         "dead_bytes": dead_bytes,
         "relocated_bytes": relocated_bytes,
     });
+
     let [live, dead, relocated] = [live_bytes, dead_bytes, relocated_bytes].map(DecimalBytes);
     let log = format!("The log of {addr} takes {on_disk}: {live} live, {dead} dead. Relocated so far: {relocated}.");
     output::result(format, &json, &format!("{rows}\n{log}\n"))
@@ -72,6 +73,7 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
     json["configs"] = described.configs.iter().map(config_json).collect();
+
     let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
     let settings = [
         ("records", format!("{} in {}", records(&topic), counted(topic.partitions.len() as u64, "partition"))),
@@ -81,6 +83,7 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
         ("record limit", format!("{}{qualifier}", Size(described.record_bytes_max))),
         ("batch limit", Size(described.batch_bytes_max).to_string()),
     ];
+
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
     let row = |(number, partition): (u32, &Partition)| {
         let Partition { first_offset, next_offset, bytes, last_time_ms, .. } = *partition;
@@ -147,12 +150,14 @@ pub fn retention_text(topic: &Topic) -> String {
     let size = Size(bytes_max).to_string();
     let unit = if size.ends_with('B') { "" } else { " bytes" };
     let bytes = (bytes_max > 0).then(|| format!("at most {size}{unit} in each partition"));
-    let limits = match (age, bytes) {
-        (age @ Some(_), bytes) | (age, bytes @ Some(_)) if !keeps_all(&topic.cleanup_policy) => {
-            age.into_iter().chain(bytes).collect::<Vec<_>>().join(", ")
-        }
-        (None, None) => "all records are kept".to_owned(),
-        _ => "all records are kept; the limits apply only with --cleanup-policy compact,delete".to_owned(),
+    let limits: Vec<String> = age.into_iter().chain(bytes).collect();
+
+    let limits = if limits.is_empty() {
+        "all records are kept".to_owned()
+    } else if keeps_all(&topic.cleanup_policy) {
+        "all records are kept; the limits apply only with --cleanup-policy compact,delete".to_owned()
+    } else {
+        limits.join(", ")
     };
     match &*topic.cleanup_policy {
         "delete" | "none" => limits,

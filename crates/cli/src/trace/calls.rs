@@ -58,7 +58,7 @@ impl Call {
         spans
     }
 
-    /// How long the call took. A slow peer may go on after the answer, which does not count.
+    /// How long the call took. A slow peer may continue after the response, which does not count.
     pub fn duration_ns(&self) -> u64 {
         self.roots().iter().map(|root| root.end_ns.saturating_sub(root.start_ns)).max().unwrap_or(0)
     }

@@ -42,6 +42,7 @@ pub fn run(args: Trace, format: Output) -> Exit {
     for file in args.files {
         read(&file, &mut calls)?;
     }
+
     let all = calls.by_id.len();
     let chosen = match &args.id {
         Some(id) => calls.with_id(&id.to_lowercase()),
@@ -67,7 +68,8 @@ fn as_json(call: &Call) -> serde_json::Value {
 fn read(path: &Path, calls: &mut Calls) -> Result<(), Failure> {
     let unreadable = |error: io::Error| Failure::new(format!("cannot read {}: {error}", path.display()));
     let mut file = BufReader::new(std::fs::File::open(path).map_err(unreadable)?);
-    let (mut line, mut number) = (Vec::new(), 0);
+    let mut line = Vec::new();
+    let mut number = 0;
     // A line without its end is one that the node did not finish.
     while file.read_until(b'\n', &mut line).map_err(unreadable)? > 0 && line.ends_with(b"\n") {
         number += 1;

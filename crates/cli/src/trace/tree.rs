@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use seedlog_trace::SpanLine;
 use std::collections::BTreeMap;
 
-/// No call nests deeper. A damaged file may have spans in a circle.
+/// No call nests deeper. A damaged file may have spans that form a cycle.
 const DEPTH_MAX: usize = 16;
 
 type Row = [String; 4];
@@ -18,7 +18,8 @@ pub fn shown(call: &Call) -> String {
     let start = roots.first().map_or(0, |root| root.start_ns);
     let at = i128::from(start);
     let at = Timestamp::from_nanosecond(at).map_or_else(|_| start.to_string(), |at| format!("{at:.3}"));
-    let (children, mut rows) = (call.children(), Vec::new());
+    let children = call.children();
+    let mut rows = Vec::new();
     for root in roots {
         rows.push(row(String::new(), root, start));
         below(&children, root, "", start, 1, &mut rows);
@@ -41,7 +42,8 @@ fn row(indent: String, span: &SpanLine, start: u64) -> Row {
     let peer = peer.map_or_else(String::new, |peer| format!(" to {peer}"));
     let error = span.error.as_ref().map_or_else(String::new, |error| format!(": {error}"));
     let ms = |ns: i128| format!("{:9.3}", ns as f64 / 1e6);
-    let (from, to) = (i128::from(span.start_ns), i128::from(span.end_ns));
+    let from = i128::from(span.start_ns);
+    let to = i128::from(span.end_ns);
     let took = format!("{} ms", ms(to - from));
     [format!("{indent}{}{peer}{error}", span.name), span.node.clone(), ms(from - i128::from(start)), took]
 }

@@ -4,7 +4,7 @@
 //! lines it has, and refuses a second copy. The log does not compare contents. Therefore a run saves the checksum of
 //! its lines *before* it sends them, and the next run refuses a file in which these lines have changed.
 
-// These rules are for the log's files. The input and its state are the user's.
+// These lints are for the log's files. The input and its state are the user's.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 mod position;
@@ -24,7 +24,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-/// So many lines without a key go to one partition, and the next ones to the next. Saved states depend on this number.
+/// This many lines without a key go to one partition, and the next ones to the next. Saved states depend on this
+/// number.
 const LINES_TOGETHER: u64 = 1000;
 
 /// How far a file was sent.
@@ -59,7 +60,8 @@ impl Progress {
             let (file, state) = StateFile::open(&input, accepts_copy)?;
             let state = state.unwrap_or_else(|| State { flags: flags.clone(), ..State::default() });
             if state.flags != flags {
-                let (before, now) = (state.flags.join(" "), flags.join(" "));
+                let before = state.flags.join(" ");
+                let now = flags.join(" ");
                 return Err(refused(&input, &format!("the first run had `{before}`, and this run has `{now}`")));
             }
             let (digest, opened) = open_unchanged(&input, &state)?;
@@ -74,10 +76,10 @@ impl Progress {
         self.state.sent_lines > 0
     }
 
-    /// Asks the log which lines it has. Returns the topic, and where the producer goes on.
+    /// Asks the log which lines it has. Returns the topic, and where the producer continues.
     ///
     /// # Errors
-    /// If the cluster does not answer, or cannot tell.
+    /// If the cluster does not respond, or cannot tell.
     pub async fn locate(&mut self, cluster: &Cluster, addr: &str) -> Result<(DescribeTopicResponse, Resume), Failure> {
         let (described, sequences) = position::find(cluster, &mut self.state).await.map_err(|lost| match lost {
             Lost::Call(error) => Failure::call(addr, error),
@@ -119,9 +121,11 @@ impl Progress {
             text.extend_from_slice(line);
             text.push(b'\n');
         }
+
         if text.is_empty() {
             return Ok(());
         }
+
         self.digest.update(&text);
         self.state.sent_bytes += text.len() as u64;
         self.state.sent_checksum = self.digest.finalize();
@@ -149,9 +153,10 @@ impl Progress {
         if acked != self.state.sent_lines {
             return Ok(());
         }
-        // Without an answer, the state stays as after a kill at this point, which the next run can handle.
+        // Without a response, the state stays as after a kill at this point, which the next run can handle.
         if let Some(witness) = Witness::of(cluster, &self.state).await {
-            (self.state.acked_lines, self.state.witness) = (acked, Some(witness));
+            self.state.acked_lines = acked;
+            self.state.witness = Some(witness);
             self.save().await?;
         }
         blocking(move || open_unchanged(&self.input, &self.state).map(drop)).await
@@ -167,17 +172,21 @@ impl Progress {
     }
 
     async fn save(&self) -> Result<(), Failure> {
-        let (file, state) = (self.file.clone(), self.state.clone());
+        let file = self.file.clone();
+        let state = self.state.clone();
         blocking(move || file.lock().expect("no holder panics").save(state)).await
     }
 }
 
-/// Opens the file if it begins with the sent lines. Returns also their checksum. Blocks.
+/// Opens the file if it begins with the sent lines. Also returns their checksum. Blocks.
 fn open_unchanged(input: &Path, state: &State) -> Result<(Digest, Input), Failure> {
-    let checked =
-        File::open(input).and_then(|file| Ok((file.metadata()?.len(), prefix::check(file, state.sent_bytes)?)));
+    let checked = File::open(input).and_then(|file| {
+        let bytes = file.metadata()?.len();
+        let (digest, file) = prefix::check(file, state.sent_bytes)?;
+        Ok((bytes, digest, file))
+    });
     match checked {
-        Ok((bytes, (digest, file))) if digest.finalize() == state.sent_checksum => {
+        Ok((bytes, digest, file)) if digest.finalize() == state.sent_checksum => {
             Ok((digest, Input::new(file, Some(bytes), prefix::BLOCK_BYTES)))
         }
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
@@ -192,7 +201,8 @@ fn open_unchanged(input: &Path, state: &State) -> Result<(Digest, Input), Failur
 
 fn refused(input: &Path, why: &str) -> Failure {
     let state = state::path_of(input);
-    let (input, state) = (input.display(), state.display());
+    let input = input.display();
+    let state = state.display();
     Failure::new(format!(
         "cannot resume {input}: {why}. To append the whole file again, also lines that the topic has, delete {state}"
     ))

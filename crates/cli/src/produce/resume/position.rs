@@ -5,7 +5,7 @@ use crate::connect::own_of;
 use seedlog_api::fingerprint;
 use seedlog_client::{ApiError, Cluster, DescribeTopicResponse, Error};
 
-/// Why it is unknown where to go on.
+/// Why the resume position cannot be determined.
 #[derive(Debug, thiserror::Error)]
 pub enum Lost {
     #[error(transparent)]
@@ -26,7 +26,8 @@ pub enum Lost {
 }
 
 impl Witness {
-    /// The newest record of the partitions to which the producer has written. `None` also if the cluster does not answer.
+    /// The newest record of the partitions to which the producer has written. `None` also if the cluster does not
+    /// respond.
     pub async fn of(cluster: &Cluster, state: &State) -> Option<Witness> {
         let ends = (0..).zip(cluster.describe().await.ok()?.topic?.partitions);
         let written =
@@ -63,10 +64,12 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
     if state.sent_lines == 0 {
         let described = cluster.describe().await?;
         let topic = described.topic.clone().unwrap_or_default();
-        (state.cluster_id, state.topic_id, state.sent_records) =
-            (cluster_id, topic.id, vec![0; topic.partitions.len()]);
+        state.cluster_id = cluster_id;
+        state.topic_id = topic.id;
+        state.sent_records = vec![0; topic.partitions.len()];
         return Ok((described, register(cluster, state).await?));
     }
+
     let cluster = cluster.topic_id(state.topic_id);
     let is_other_cluster = cluster_id != state.cluster_id;
     let described = match cluster.describe_for_produce(Some(state.producer_id)).await {
@@ -91,6 +94,7 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
         }
         Err(error) => return Err(error.into()),
     };
+
     let sequence = |(partition, sent): (usize, &u32)| {
         let position = described.producer.get(partition)?;
         (position.epoch == 0 && position.next_sequence <= *sent).then_some(position.next_sequence)
@@ -100,7 +104,8 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
     // Producer ids are random. So another cluster that knows this one was restored or recovered from the first cluster.
     // It has all that came before the registration, and may lack lines that were acknowledged later.
     if is_other_cluster {
-        (state.cluster_id, state.acked_lines) = (cluster_id, state.earlier_lines);
+        state.cluster_id = cluster_id;
+        state.acked_lines = state.earlier_lines;
     }
     Ok((described, sequences))
 }

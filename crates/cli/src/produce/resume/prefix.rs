@@ -21,7 +21,9 @@ pub struct Checked<F> {
 /// # Errors
 /// [`io::ErrorKind::UnexpectedEof`] if the file is shorter.
 pub fn check<F: Read + Seek>(mut file: F, mut bytes: u64) -> io::Result<(Digest, Checked<F>)> {
-    let (mut digest, mut blocks, mut buffer) = (Digest::new(CRC), VecDeque::new(), vec![0; BLOCK_BYTES]);
+    let mut digest = Digest::new(CRC);
+    let mut blocks = VecDeque::new();
+    let mut buffer = vec![0; BLOCK_BYTES];
     while bytes > 0 {
         let block = &mut buffer[..bytes.min(BLOCK_BYTES as u64) as usize];
         file.read_exact(block)?;

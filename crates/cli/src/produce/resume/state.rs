@@ -19,9 +19,9 @@ pub struct State {
     pub producer_id: u64,
     /// The lines before this producer's first one. Earlier producers have appended all of them.
     pub earlier_lines: u64,
-    /// At least so many lines are in the log.
+    /// At least this many lines are in the log.
     pub acked_lines: u64,
-    /// At most so many lines were sent. The next two fields are their size and their CRC-64/NVME, with the newlines.
+    /// At most this many lines were sent. The next two fields are their size and their CRC-64/NVME, with the newlines.
     pub sent_lines: u64,
     pub sent_bytes: u64,
     pub sent_checksum: u64,
@@ -78,6 +78,7 @@ impl StateFile {
             }
             Err(error) => return Err(Failure::new(format!("cannot open {}: {error}", path.display()))),
         };
+
         let damaged = |why: String| {
             Failure::new(format!("{} is damaged, so it is unknown which lines the log has: {why}", path.display()))
         };
@@ -87,6 +88,7 @@ impl StateFile {
         if state.sent_records.is_empty() || state.earlier_lines.checked_add(records) != Some(state.sent_lines) {
             return Err(damaged("its counts do not agree".to_owned()));
         }
+
         let found =
             identity(&file).map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
         if found != state.saved_in && !accepts_copy {
@@ -96,6 +98,7 @@ impl StateFile {
                 path.display()
             )));
         }
+
         // The last run may have been killed between its rename and its sync.
         sync_name(&path).map_err(|error| Failure::new(format!("cannot sync {}: {error}", path.display())))?;
         Ok((StateFile { path, locked: Some(file) }, Some(state)))
@@ -117,6 +120,7 @@ impl StateFile {
             std::fs::remove_file(&temporary)?;
             return Err(in_use());
         }
+
         new.set_len(0)?;
         state.saved_in = identity(&new)?;
         new.write_all((serde_json::to_string(&state)? + "\n").as_bytes())?;
