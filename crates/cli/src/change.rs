@@ -92,7 +92,7 @@ pub async fn remove(args: Remove, format: Output) -> Exit {
     let voters = servers.iter().filter(|server| is_voter(server) && server.id != id).count() as u64;
     if voters < 3 {
         let left = output::counted(voters, "voter");
-        print_message("WARN", format_args!("the cluster has {left} now, and takes no writes if one voter fails"));
+        print_message("WARN", format_args!("the cluster has {left} now, and cannot accept writes if one voter fails"));
     }
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))
 }
@@ -127,9 +127,11 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
     let to = args.node.as_deref().map(|given| resolve(given, &servers)).transpose()?;
     let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     match leader {
-        Some(id) => output::change(format, &as_json(&id, &servers), &format!("{} leads\n", as_text(&id, &servers))),
+        Some(id) => {
+            output::change(format, &as_json(&id, &servers), &format!("{} is now the leader\n", as_text(&id, &servers)))
+        }
         None => {
-            let text = "the leader has transferred the leadership; `seedlog cluster nodes` shows the new leader\n";
+            let text = "leadership transferred; `seedlog cluster nodes` shows the new leader\n";
             output::change(format, &json!({ "id": null, "name": null }), text)
         }
     }

@@ -110,7 +110,7 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
         return Ok(());
     }
     let listed: Vec<String> = clusters.iter().map(|(addr, id)| format!("{addr} belongs to {id}")).collect();
-    Err(Failure::usage(format!("the nodes are of different clusters: {}", listed.join(", "))))
+    Err(Failure::usage(format!("the nodes belong to different clusters: {}", listed.join(", "))))
 }
 
 /// The nodes at `--addr` that respond soon, at least one. Those that are ready come first.
@@ -143,7 +143,7 @@ pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> 
     }
 
     let listed: String = failures.iter().map(|failure| format!("\n  {failure}")).collect();
-    let all = Failure::new(format!("no node answers:{listed}"));
+    let all = Failure::new(format!("no node responded:{listed}"));
     Err(if failures.iter().any(Failure::is_refusal) { all.refused() } else { all })
 }
 
@@ -177,7 +177,7 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
     if ready_in_time > SILENT_WAIT_MAX && cluster.ready(SILENT_WAIT_MAX).await.is_err() {
         let not_ready = own_of(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
         let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
-        tracing::warn!("the command waits until a node names the leader{why}");
+        tracing::warn!("waiting for a leader{why}");
     }
 
     let ready = cluster.ready(deadline - clock::now()).await;

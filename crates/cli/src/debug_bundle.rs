@@ -36,7 +36,7 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
     crate::local_path::absolute(&path, "a local file")?;
     if files::is_there(&path) {
-        return Err(Failure::new(format!("{} exists already; choose another name", path.display())));
+        return Err(Failure::new(format!("{} already exists; choose another name", path.display())));
     }
 
     let cluster::Report { members, responses, findings } = cluster::examine(&args.connection, true).await?;
@@ -56,7 +56,7 @@ pub async fn run(args: DebugBundle, format: Output) -> Exit {
     files::write(&[New::secret(path.clone(), text)], false)?;
     let path = path.display();
     if responses.is_empty() {
-        return Err(Failure::new(format!("no node has given its data, so {path} has only the findings")));
+        return Err(Failure::new(format!("no node returned diagnostics, so {path} contains only the findings")));
     }
     output::result(format, &json!({ "file": path.to_string(), "nodes": responses.len() }), &format!("{path}\n"))
 }

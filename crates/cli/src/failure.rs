@@ -67,14 +67,14 @@ impl Failure {
                 format!("cannot reach {addr}: {message}; is a node running there? (`seedlog dev` starts one)")
             }
             Error::Status { message, .. } if message.contains("error reading a body") => {
-                format!("the connection to {addr} broke off: {message}")
+                format!("the connection to {addr} was lost: {message}")
             }
             // The other side does not speak HTTP/2, or speaks HTTP/2 without gRPC.
             Error::Status { code: Code::Internal | Code::Unknown, message } if message.contains("protocol error") => {
                 no_grpc(message)
             }
             // The connection is there, but a node that is paused or overloaded does not respond.
-            Error::Status { message, .. } if message.contains("Timeout expired") => format!("{addr} does not answer"),
+            Error::Status { message, .. } if message.contains("Timeout expired") => format!("{addr} is not responding"),
             // The other side closed the connection before the request was sent. A node with TLS may be as fast.
             Error::Status { code: Code::Cancelled, message } => {
                 format!("{}; if it needs TLS, see --tls-ca, --tls-cert and --tls-key", no_grpc(message))

@@ -46,7 +46,7 @@ impl HostPort {
         let found = tokio::net::lookup_host((self.host.as_str(), self.port)).await;
         let mut found: Vec<SocketAddr> = found.map_err(|error| error.to_string())?.collect();
         found.sort_by_key(SocketAddr::is_ipv6);
-        found.first().copied().ok_or_else(|| "the name has no address".to_owned())
+        found.first().copied().ok_or_else(|| "the name does not resolve".to_owned())
     }
 }
 

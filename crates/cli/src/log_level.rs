@@ -34,7 +34,7 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
     let LogLevel { levels, all, connection } = args;
     if !all && !levels.is_empty() && connection.addr.len() > 1 {
         let count = connection.addr.len();
-        return Err(Failure::usage(format!("--addr names {count} servers: name the one to change, or use --all")));
+        return Err(Failure::usage(format!("--addr lists {count} nodes: specify the one to change, or use --all")));
     }
 
     let Found { addr, client, members } = connect::node(&connection).await?;
@@ -44,8 +44,8 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
         let cluster_id = connect::own_of(&members).map(|own| own.cluster_id.clone());
         let members = status::all(members, &dialer).await;
         if status::have_one_address(&members) {
-            let what = "all nodes have one address from here, so the command cannot reach each of them";
-            return Err(Failure::new(format!("nothing was changed: {what}; run it in the network of the nodes")));
+            let what = "all nodes are behind one address, so the command cannot reach them individually";
+            return Err(Failure::new(format!("nothing was changed: {what}; run it inside the nodes' network")));
         }
         asked = Vec::new();
         for member in members.iter().filter(|member| member.is_member()) {

@@ -66,7 +66,7 @@ fn main() -> ExitCode {
             let from_environment = given.value_source("log") == Some(ValueSource::EnvVariable);
             let place = if from_environment { "the environment variable SEEDLOG_LOG is" } else { "--log" };
             eprintln!(
-                "seedlog: {place} {:?}: {error}; an example: info,seedlog_raft=debug",
+                "seedlog: {place} {:?}: {error}; for example: info,seedlog_raft=debug",
                 cli.log.unwrap_or_default()
             );
             return ExitCode::from(failure::USAGE);
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     };
     seedlog_runtime::disk::fail_too_long_files();
     if let Err(error) = seedlog_runtime::disk::raise_open_files_max() {
-        tracing::warn!(%error, "cannot raise the limit of open files; the node accepts fewer connections");
+        tracing::warn!(%error, "cannot raise the open file limit; the node accepts fewer connections");
     }
 
     let ended = run(cli, &given, logs);

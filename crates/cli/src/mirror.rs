@@ -162,9 +162,9 @@ fn failed(error: MirrorError) -> Failure {
         | MirrorError::OtherSource { .. }
         | MirrorError::Writable { .. }
         | MirrorError::MorePartitions { .. } => {
-            "; name the other topics with --topic, or use a destination without this topic's records"
+            "; select the other topics with --topic, or use a destination without this topic's records"
         }
-        MirrorError::MirroredBack { .. } => "; name the other topics with --topic",
+        MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
         MirrorError::Fenced { .. } => "; see --fencing-token",
         MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits, and --fencing-token",
         _ => "",

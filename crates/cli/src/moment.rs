@@ -16,7 +16,8 @@ pub enum Moment {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "expected a time with its zone such as 2026-11-24T10:00:00Z or 2026-11-24T10:00:00+01:00, @SECONDS since 1970, or a time before now such as -1h"
+    "expected a timestamp with a time zone such as 2026-11-24T10:00:00Z or 2026-11-24T10:00:00+01:00, @SECONDS since \
+     1970, or a time before now such as -1h"
 )]
 pub struct NoMoment;
 

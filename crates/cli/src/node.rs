@@ -27,9 +27,9 @@ pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent
 /// The result when a signal interrupts startup. `leaves`: the node is configured to leave its cluster on a signal.
 pub fn not_started(leaves: bool) -> Exit {
     if leaves {
-        return Err(not_left("the signal came before the node had started"));
+        return Err(not_left("the signal arrived during startup"));
     }
-    print_message("INFO", "the node has stopped before it had started");
+    print_message("INFO", "the node was stopped during startup");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -71,7 +71,7 @@ pub async fn run(
 /// Shuts the node down gracefully. Gives up at the next signal, or after [`STOP_MAX`].
 async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Result<(), Failure> {
     if is_signalled {
-        print_message("INFO", "stopping: finishing the requests in progress (a second signal stops at once)");
+        print_message("INFO", "stopping: finishing in-flight requests (a second signal stops immediately)");
     }
 
     let stopped = async {
@@ -87,13 +87,13 @@ async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Resul
     seedlog_runtime::select! {
         left = stopped => left.map_err(not_left)?,
         () = signals.next() => {
-            print_message("WARN", "stopped at once: acknowledged records are safe, others may be lost");
+            print_message("WARN", "stopped immediately: acknowledged records are safe, others may be lost");
             if is_signalled && agent.leaves_on_stop() {
                 return Err(not_left("a second signal came before the node had left"));
             }
         }
         () = clock::sleep(STOP_MAX) => {
-            let advice = "its disk may hang. Acknowledged records are safe";
+            let advice = "its disk may be stalled. Acknowledged records are safe";
             return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));
         }
     }

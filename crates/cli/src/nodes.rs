@@ -20,7 +20,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     let mut members = status::members(&connection).await?;
     members.retain(Member::is_member);
     if !members.iter().any(Member::is_ready) {
-        eprintln!("seedlog: no node that answers is ready, so this list may be out of date; see `seedlog status`");
+        eprintln!("seedlog: no reachable node is ready, so this list may be out of date; see `seedlog status`");
     }
     output::result(format, &members.iter().map(as_json).collect::<Vec<_>>(), &as_text(&members))
 }

@@ -18,5 +18,5 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     let asked = clock::now();
     let addr = connect::node(&connection).await?.addr;
     let ms = asked.elapsed().as_secs_f64() * 1e3;
-    output::result(format, &json!({ "addr": addr, "ms": ms }), &format!("{addr} answers after {ms:.1} ms\n"))
+    output::result(format, &json!({ "addr": addr, "ms": ms }), &format!("{addr} responded in {ms:.1} ms\n"))
 }

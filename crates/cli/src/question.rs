@@ -8,7 +8,7 @@ pub fn confirm(what: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
     }
-    eprint!("delete {what}? Only a backup brings them back. [y/N] ");
+    eprint!("delete {what}? This can only be undone from a backup. [y/N] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
@@ -21,6 +21,6 @@ pub async fn confirm_current(mut what: impl AsyncFnMut() -> Result<Option<String
     let Some(asked) = what().await? else { return Ok(()) };
     confirm(&asked)?;
     let Some(now) = what().await?.filter(|now| *now != asked) else { return Ok(()) };
-    eprintln!("the amount has changed during the question, and may still grow");
+    eprintln!("the amount changed while waiting for confirmation, and may still grow");
     confirm(&now)
 }

@@ -34,7 +34,7 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
 /// stops.
 fn explain_bus_errors() {
     const LINE: &str = "seedlog: the node cannot read or write a mapped file (SIGBUS): another program has truncated \
-                        an .index file, or the disk fails. The next start builds the index again\n";
+                        an .index file, or the disk is failing. The index is rebuilt at the next start\n";
     extern "C" fn stop(_: libc::c_int) {
         // SAFETY: a signal handler may make these calls, and the length is that of the line.
         unsafe {

@@ -98,9 +98,9 @@ fn verdict(nodes: &[Member]) -> Verdict {
     // A node is ready only while it hears its leader.
     let leader = listed.filter(|leader| leader.is_ready() || (leader.own.is_err() && leader.is_alive() && ready > 0));
     let leads = match (leader, listed) {
-        (Some(leader), _) => format!("{} leads", leader.shown()),
-        (None, Some(last)) => format!("no node leads ({} did before)", last.shown()),
-        (None, None) => "no node leads".to_owned(),
+        (Some(leader), _) => format!("{} is the leader", leader.shown()),
+        (None, Some(last)) => format!("no leader (the last leader was {})", last.shown()),
+        (None, None) => "no leader".to_owned(),
     };
 
     let mut counts = format!("{ready} of {} ready", counted(members.len() as u64, "node"));
@@ -114,9 +114,9 @@ fn verdict(nodes: &[Member]) -> Verdict {
     let state = if !is_healthy {
         "has a problem"
     } else if unasked > 0 {
-        "works, as far as this machine can see"
+        "appears healthy from this machine"
     } else {
-        "is well"
+        "is healthy"
     };
     Verdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
 }
@@ -143,7 +143,7 @@ fn problems(members: &[&Member], non_members: &[&Member]) -> String {
     for node in non_members {
         let has_empty_log = node.own.as_ref().is_ok_and(|own| own.last_index == 0);
         if has_empty_log && !is_foreign(node) {
-            text += &format!(" {} waits to be added; the leader's log says why.", node.shown());
+            text += &format!(" {} is waiting to join; the leader's log says why.", node.shown());
         }
     }
 
@@ -158,7 +158,7 @@ fn problems(members: &[&Member], non_members: &[&Member]) -> String {
 /// All nodes that the cluster knows: voters, learners and non-members.
 ///
 /// # Errors
-/// If no node at `--addr` answers. Other nodes need not respond.
+/// If no node at `--addr` responds. Other nodes need not respond.
 pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
     let first = connect::node(connection).await?.members;
     Ok(all(first, &connection.tls.dialer()?).await)
@@ -334,8 +334,8 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
     let has_peers = members.iter().filter(|member| member.is_member()).count() > 1;
     has_peers.then(|| {
         format!(
-            "a sync of the disk of {} ({}) takes {:?}, which is too long for a heartbeat of {} ms: \
-             nodes may elect a new leader without need; set --heartbeat-ms to at least {} on every node",
+            "a disk sync on {} ({}) takes {:?}, which is too long for a heartbeat of {} ms: \
+             this can cause unnecessary leader elections; set --heartbeat-ms to at least {} on every node",
             own.id,
             member.name(),
             Duration::from_micros(own.sync_us.unwrap_or(0)),
@@ -353,7 +353,7 @@ fn limit_warnings(members: &[Member]) -> String {
     // The default follows the machine, and equal machines report slightly different sizes.
     for small in responses.clone().filter(|own| own.memory_bytes < most_bytes / 10 * 9) {
         text += &format!(
-            "\n{} has less memory than another node ({} of {}), so the limits are lower while it leads.\n",
+            "\n{} has less memory than another node ({} of {}), so the limits are lower while it is the leader.\n",
             small.name,
             Size(small.memory_bytes),
             Size(most_bytes)
@@ -479,7 +479,7 @@ pub mod tests {
         GetServersResponse { servers, non_members }
     }
 
-    /// Node 2 answers first, then the leader; node 3 is dead, node 4 was removed, node 5 waits for a cluster.
+    /// Node 2 responds first, then the leader; node 3 is dead, node 4 was removed, node 5 waits for a cluster.
     pub fn cluster() -> Vec<Member> {
         let follower = response(vec![listed("1", Role::Leader), own("2", Role::Voter, 2, 9)], vec![]);
         let leader = response(
@@ -515,12 +515,12 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     #[test]
     fn the_verdict_names_the_leader_and_each_problem() {
         let members = cluster();
-        let wanted = "The cluster is well: node-1 (1) leads, 2 of 2 nodes ready.";
+        let wanted = "The cluster is healthy: node-1 (1) is the leader, 2 of 2 nodes ready.";
         assert_eq!(verdict(&members[..2]), Verdict { is_healthy: true, summary: wanted.to_owned() });
-        let wanted = "The cluster has a problem: node-1 (1) leads, 2 of 3 nodes ready. node-3 (3): unreachable (gossip: \
-                      dead for 2h).";
+        let wanted = "The cluster has a problem: node-1 (1) is the leader, 2 of 3 nodes ready. node-3 (3): \
+                      unreachable (gossip: dead for 2h).";
         assert_eq!(verdict(&members), Verdict { is_healthy: false, summary: wanted.to_owned() });
-        let wanted = "The cluster has a problem: no node leads, 1 of 1 node ready.";
+        let wanted = "The cluster has a problem: no leader, 1 of 1 node ready.";
         assert_eq!(verdict(&members[1..2]), Verdict { is_healthy: false, summary: wanted.to_owned() });
     }
 
@@ -566,7 +566,7 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)
         };
-        let wanted = "The cluster works, as far as this machine can see: node-1 (1) leads, 1 of 2 nodes ready, \
+        let wanted = "The cluster appears healthy from this machine: node-1 (1) is the leader, 1 of 2 nodes ready, \
                       1 alive and not reachable from here.";
         assert_eq!(judged(true, Liveness::Alive), Verdict { is_healthy: true, summary: wanted.to_owned() });
         assert!(!judged(true, Liveness::Dead).is_healthy && !judged(false, Liveness::Alive).is_healthy);

@@ -16,7 +16,7 @@ pub fn lock(disk: &RealDisk, root: &Path) -> Result<Box<dyn Lock>, String> {
     }
     match disk.lock_dir(root) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            Err("a running node uses it: stop the node first".to_owned())
+            Err("it is in use by a running node: stop the node first".to_owned())
         }
         lock => lock.map_err(|error| error.to_string()),
     }

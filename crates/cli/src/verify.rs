@@ -146,7 +146,7 @@ pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
     let topics: Vec<_> = end.lacking.iter().map(|(topic, records)| format!("{records} of {topic:?}")).collect();
     (!topics.is_empty()).then(|| {
         format!(
-            "this node stopped while it was catching up, and lacks OLD records: {}. Another node may have them, also \
+            "this node stopped while it was catching up, and lacks OLD records: {}. Another node may have them, even \
              one whose log is older.",
             topics.join(", ")
         )
@@ -170,15 +170,15 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
     if let Some(torn) = &report.torn {
         let _ = writeln!(
             out,
-            "the last write is incomplete, and the next start of the node removes it; it was never acknowledged, unless \
-             another program cut the file: {torn}"
+            "the last write is incomplete, and the next start of the node removes it; it was never acknowledged, \
+             unless another program truncated the file: {torn}"
         );
     }
     if let Some(lacking) = report.end.as_ref().and_then(lacking) {
         let _ = writeln!(out, "INCOMPLETE: {lacking}");
     }
     if is_tail_lost {
-        out += "INCOMPLETE: this node lost the end of its log, and had not got the entries again when it stopped. It \
+        out += "INCOMPLETE: this node lost the end of its log, and had not recovered the entries when it stopped. It \
                 may lack acknowledged records.\n";
     }
 
@@ -192,7 +192,7 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
 
     let found = report.damage.len() + report.damaged_files.len();
     let _ = match found {
-        0 => writeln!(out, "sound: no damage in {}", output::counted(report.segments.len() as u64, "segment")),
+        0 => writeln!(out, "ok: no damage in {}", output::counted(report.segments.len() as u64, "segment")),
         1 => writeln!(out, "damaged: 1 place; nothing was changed"),
         _ => writeln!(out, "damaged: {found} places; nothing was changed"),
     };

@@ -217,7 +217,7 @@ async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<
     loop {
         match clock::timeout(LOOKUP_WARN_EVERY, &mut lookup).await {
             Ok(found) => return found.map_err(no_address),
-            Err(_) => tracing::warn!("the node waits for the name service, which has not answered for {name} {addr}"),
+            Err(_) => tracing::warn!("still waiting for the DNS lookup of {name} {addr}"),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 pub enum BadSetting {
     #[error("cannot read the configuration file {} ({source_of}): {error}", path.display(), source_of = .from)]
     Unreadable { path: PathBuf, from: Source, error: std::io::Error },
-    #[error("the configuration file {} must end in .yaml, .yml or .toml, which says its format", path.display())]
+    #[error("the configuration file {} must end in .yaml, .yml or .toml, which determines its format", path.display())]
     Extension { path: PathBuf },
     #[error("the configuration file {} is not valid {format}: {message}", path.display())]
     Unparseable { path: PathBuf, format: &'static str, message: String },
@@ -36,7 +36,7 @@ pub enum BadSetting {
     #[error("{name} {given} ({from}): {why}")]
     NoAddress { name: &'static str, given: String, from: Source, why: String },
     #[error(
-        "{what} would listen on {addr} without TLS, and everyone who reaches this address could read and write. Either \
+        "{what} would listen on {addr} without TLS, and anyone who can reach this address could read and write. Either \
          stay on loopback with {loopback} (now from {from}), or allow it with --insecure (SEEDLOG_INSECURE=true, or \
          insecure: true in a file)"
     )]
@@ -54,7 +54,7 @@ pub enum BadSetting {
 /// A hint at the valid names.
 fn suggestion(near: &[&str]) -> String {
     match near {
-        [] => "the names are those of the flags, see `seedlog agent --help`".to_owned(),
+        [] => "keys are named like the flags, see `seedlog agent --help`".to_owned(),
         near => format!("did you mean {}?", near.join(" or ")),
     }
 }

@@ -85,7 +85,7 @@ async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
         match settings.config().await {
             Err(error @ BadSetting::NoAddress { .. }) => {
                 if clock::now() >= next_warning {
-                    tracing::warn!("{error}; the node starts as soon as this name has an address");
+                    tracing::warn!("{error}; the node starts as soon as this name resolves");
                     next_warning = clock::now() + WARN_EVERY;
                 }
                 clock::sleep(Duration::from_secs(1)).await;

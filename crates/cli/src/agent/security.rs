@@ -110,7 +110,7 @@ impl Security {
         config.dialer = Dialer::with_tls(peer_tls.followed());
         config.acl = Some(acl);
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
-            tracing::error!("the server certificate {fault}, so seedlog's clients and nodes cannot connect");
+            tracing::error!("the server certificate {fault}, so seedlog clients and nodes cannot connect");
         }
 
         for (name, seconds) in certificate_state().expiries {

@@ -125,7 +125,7 @@ impl Telemetry {
         let Some(file) = &mut self.metrics else { return };
         let page = format!("# time_ms {}\n{}\n", clock::wall_ms(), agent.metrics_page().await);
         if let Err(error) = file.append(page).await {
-            tracing::error!("writes no more metrics to {}: {error}", file.path().display());
+            tracing::error!("stopped writing metrics to {}: {error}", file.path().display());
             self.metrics = None;
         }
     }

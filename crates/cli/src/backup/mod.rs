@@ -76,7 +76,7 @@ pub async fn run(args: Backup, format: Output) -> Exit {
     let done = output::change(format, &as_json, &text)?;
     if !is_confirmed {
         return Err(Failure::new(format!(
-            "{addr} finds no leader, so the backup may lack acknowledged records; ask another node"
+            "{addr} has no leader, so the backup may lack acknowledged records; try another node"
         )));
     }
     Ok(done)

@@ -152,7 +152,7 @@ fn print_warnings(restored: &Restored) {
 
     let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
     if limited > 0 {
-        let what = "the new cluster applies it at once, and may delete restored records; see --without-retention";
+        let what = "the new cluster applies it immediately, and may delete restored records; see --without-retention";
         print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
     }
 }

@@ -34,7 +34,7 @@ pub async fn run(args: VerifyBackup, format: Output) -> Exit {
     });
 
     let text = format!(
-        "sound: {bytes} bytes in {}\n\
+        "ok: {bytes} bytes in {}\n\
          taken    {}\n\
          cluster  {cluster_id}\n\
          missed   {missed_records} records between two backups\n\n{}",

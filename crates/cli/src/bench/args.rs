@@ -142,7 +142,7 @@ impl Bench {
         if !is_shared && shape.in_flight > CALLS_MAX {
             let in_flight = shape.in_flight;
             let why = format!(
-                "--in-flight {in_flight} needs --mode callers or producer; the limit of the others is {CALLS_MAX}"
+                "--in-flight {in_flight} needs --mode callers or producer; other modes are limited to {CALLS_MAX}"
             );
             return Err(Failure::usage(why));
         }
@@ -213,7 +213,7 @@ mod tests {
             (&["--in-flight", "65537"], "65537 is not in 1..=65536"),
             (
                 &["--in-flight", "1025"],
-                "--in-flight 1025 needs --mode callers or producer; the limit of the others is 1024",
+                "--in-flight 1025 needs --mode callers or producer; other modes are limited to 1024",
             ),
             (&["--mode", "batch", "--batch", "0"], "0 is not in 1..=32768"),
             (&["--duration", "0"], "must be longer than 0 seconds"),

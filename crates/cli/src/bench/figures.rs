@@ -87,7 +87,7 @@ pub fn table(shape: &Shape, figures: &Figures) -> String {
 
     let row = |cells: [&str; 6]| cells.map(|cell| format!("{cell:>10}")).join("  ");
     format!(
-        "{}\n{}\n{} records in {:.2} s, {} in flight; a latency is that of {call}\n",
+        "{}\n{}\n{} records in {:.2} s, {} in flight; latency is measured for {call}\n",
         row(heads),
         row(cells.each_ref().map(String::as_str)),
         figures.records,

@@ -95,17 +95,18 @@ impl Authority {
         let (certificate, key) = paths(dir, CA);
         let bad = |path: &Path, why: &str| Failure::new(format!("{}: {why}", path.display()));
         let pair = KeyPair::from_pem(&files::read(&key)?)
-            .map_err(|error| bad(&key, &format!("it is no private key that seedlog can use: {error}")))?;
+            .map_err(|error| bad(&key, &format!("it is not a private key that seedlog can use: {error}")))?;
         let text = files::read(&certificate)?;
         let all: Vec<Pem> = Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok).collect();
         let has_key = |pem: &&Pem| {
             pem.parse_x509().is_ok_and(|it| *it.public_key().subject_public_key.data == *pair.public_key_raw())
         };
         let pem = all.iter().find(has_key).or(all.first());
-        let pem = pem.ok_or_else(|| bad(&certificate, "it is no certificate (PEM)"))?;
-        let parsed = pem.parse_x509().map_err(|error| bad(&certificate, &format!("it is no certificate: {error}")))?;
+        let pem = pem.ok_or_else(|| bad(&certificate, "it is not a certificate (PEM)"))?;
+        let parsed =
+            pem.parse_x509().map_err(|error| bad(&certificate, &format!("it is not a certificate: {error}")))?;
         if !parsed.is_ca() {
-            return Err(bad(&certificate, "it is no certificate of an authority, so it cannot sign others"));
+            return Err(bad(&certificate, "it is not a CA certificate, so it cannot sign others"));
         }
         if !has_key(&pem) {
             return Err(bad(&key, &format!("it is not the key of {}", certificate.display())));
@@ -121,7 +122,7 @@ impl Authority {
     pub fn issue(&self, dir: &Path, file: &str, subject: &Subject, valid_for: Age) -> Result<[New; 2], Failure> {
         if clock::wall_ms().saturating_add(valid_for.0) > self.expires_ms {
             let expires = shown(self.expires_ms as i64);
-            return Err(Failure::usage(format!("--valid-for {valid_for}: the authority itself expires at {expires}")));
+            return Err(Failure::usage(format!("--valid-for {valid_for}: the CA itself expires at {expires}")));
         }
 
         let mut params = params(&subject.name, valid_for);
@@ -150,8 +151,8 @@ impl Authority {
         }
 
         Err(Failure::new(format!(
-            "nothing was written: seedlog cannot sign for the authority \"{}\", because it would write this name as \
-             \"{}\". Use the program that created the authority",
+            "nothing was written: seedlog cannot sign for the CA \"{}\", because it would write this name as \
+             \"{}\". Use the program that created the CA",
             own.subject(),
             issued.issuer()
         )))

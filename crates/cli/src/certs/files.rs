@@ -88,7 +88,7 @@ pub fn read(path: &Path) -> Result<String, Failure> {
 }
 
 fn exists(path: &Path) -> Failure {
-    Failure::new(format!("{} exists already; nothing was written (--force replaces it)", path.display()))
+    Failure::new(format!("{} already exists; nothing was written (--force replaces it)", path.display()))
 }
 
 fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {

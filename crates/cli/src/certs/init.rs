@@ -61,8 +61,8 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     let (authority, ca) = Authority::create(dir)?;
     if let Some(old) = ca.iter().find(|file| !force && files::is_there(&file.path)) {
         return Err(Failure::new(format!(
-            "{} exists already; nothing was written. `seedlog certs issue` adds or renews one certificate. --force \
-             deletes the authority's key, and nodes then refuse all certificates that it has signed",
+            "{} already exists; nothing was written. `seedlog certs issue` adds or renews one certificate. --force \
+             deletes the CA's key, and nodes then refuse all certificates that it has signed",
             old.path.display()
         )));
     }
@@ -103,8 +103,8 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     files::write(&written, *force)?;
     if is_replaced {
         eprintln!(
-            "seedlog: the authority is new. Nodes that load it refuse all certificates of the old one; renew each other \
-             certificate with `seedlog certs issue {} NAME --force`",
+            "seedlog: the CA was replaced. Nodes that load it refuse all certificates of the old one; renew every \
+             other certificate with `seedlog certs issue {} NAME --force`",
             dir.display()
         );
     }

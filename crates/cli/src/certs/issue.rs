@@ -51,14 +51,12 @@ pub struct Issue {
 pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     let Issue { dir, name, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
-        return Err(Failure::usage(format!("{name:?} is no name for a file in {}", dir.display())));
+        return Err(Failure::usage(format!("{name:?} is not a valid file name in {}", dir.display())));
     }
 
     // Some file systems ignore the case.
     if name.eq_ignore_ascii_case(CA) || name.to_ascii_lowercase().ends_with("-key") {
-        return Err(Failure::usage(format!(
-            "{name}.pem is the name of the authority or of a key: choose another name"
-        )));
+        return Err(Failure::usage(format!("{name}.pem is reserved for the CA or for a key: choose another name")));
     }
 
     let is_named = !host.is_empty() || cn.is_some();
@@ -81,7 +79,7 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
 
     let valid_for = valid_for.unwrap_or(Age(VALID_FOR_MS));
     let default = if host.is_empty() { &name } else { SERVER };
-    let no_name = |why| Failure::usage(format!("{default:?} is no common name: {why}; set --cn"));
+    let no_name = |why| Failure::usage(format!("{default:?} is not a valid common name: {why}; set --cn"));
     let cn = match cn {
         Some(cn) => cn,
         None => default.parse().map_err(no_name)?,

@@ -45,7 +45,7 @@ pub fn run(args: Show, format: Output) -> Exit {
         all.extend(certificates(file)?);
     }
     if all.is_empty() {
-        return Err(Failure::new("the files have only keys: name a certificate, such as server.pem"));
+        return Err(Failure::new("the files contain only keys: specify a certificate, such as server.pem"));
     }
     let text: String = all.iter().map(text).collect();
     output::result(format, &all, &text)
@@ -56,7 +56,7 @@ fn certificates(path: &Path) -> Result<Vec<Shown>, Failure> {
     let mut found = Vec::new();
     let mut keys = 0;
     for pem in Pem::iter_from_buffer(files::read(path)?.as_bytes()) {
-        let pem = pem.map_err(|error| bad(format!("it is not in the format PEM: {error}")))?;
+        let pem = pem.map_err(|error| bad(format!("it is not in PEM format: {error}")))?;
         if pem.label == "CERTIFICATE" {
             found.push(certificate(path, &pem).map_err(bad)?);
         } else {
@@ -65,7 +65,7 @@ fn certificates(path: &Path) -> Result<Vec<Shown>, Failure> {
     }
 
     if found.is_empty() && keys == 0 {
-        return Err(bad("it has no certificate in the format PEM".to_owned()));
+        return Err(bad("it has no certificate in PEM format".to_owned()));
     }
     Ok(found)
 }

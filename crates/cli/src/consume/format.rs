@@ -39,15 +39,17 @@ impl FromStr for Format {
                     Some(b'S') => Part::ValueBytes,
                     Some(b'h') => Part::Headers,
                     Some(b'%') => Part::Byte(b'%'),
-                    _ => return Err("after % comes one of p, o, T, k, K, s, S, h and %".to_owned()),
+                    _ => return Err("% must be followed by one of p, o, T, k, K, s, S, h and %".to_owned()),
                 },
-                b'\\' => Part::Byte(bytes.next().and_then(escaped).ok_or("after \\ comes one of n, t, r, 0 and \\")?),
+                b'\\' => {
+                    Part::Byte(bytes.next().and_then(escaped).ok_or("\\ must be followed by one of n, t, r, 0 and \\")?)
+                }
                 byte => Part::Byte(byte),
             });
         }
 
         if parts.iter().all(|part| matches!(part, Part::Byte(_))) {
-            return Err("it prints no part of a record; an example: '%o %s\\n'. For JSON, use --json".to_owned());
+            return Err("it prints no part of a record; for example: '%o %s\\n'. For JSON, use --json".to_owned());
         }
         Ok(Format(parts))
     }

@@ -69,7 +69,7 @@ impl InTurn {
                     // Not an error: retention trims a busy topic all the time, so no such read would ever succeed.
                     if let (Some(asked), Some(end)) = (asked, part.end) {
                         let first = kept.start.min(end);
-                        tracing::warn!(partition, "the log has deleted the offsets {asked}..{first} before this read");
+                        tracing::warn!(partition, "offsets {asked}..{first} were deleted before this read");
                     }
                     part.tail.seek(kept.start);
                 }

@@ -29,10 +29,10 @@ pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape
     let copied = copy(args, &mut consumer, &mut signals, stop, shape).await;
     let closed = select! {
         closed = consumer.close() => closed.map_err(|error| error.to_string()),
-        () = signals.next() => Err("a signal has ended the wait".to_owned()),
+        () = signals.next() => Err("interrupted by a signal".to_owned()),
     };
     copied?;
-    closed.map_err(|why| Failure::new(format!("{addr}: the group will get the last records again: {why}")))
+    closed.map_err(|why| Failure::new(format!("{addr}: the last records will be redelivered to the group: {why}")))
 }
 
 fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
@@ -42,7 +42,8 @@ fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
         StartAt::Time(moment) => Start::Time(moment.unix_ms(clock::wall_ms())),
         StartAt::Offset(_) | StartAt::Last(_) => {
             return Err(Failure::usage(
-                "with --group, --from takes `earliest`, `latest` or a time; `seedlog group seek` moves a group to an offset",
+                "with --group, --from takes `earliest`, `latest` or a time; `seedlog group seek` resets a group to an \
+                 offset",
             ));
         }
     };
@@ -82,7 +83,7 @@ async fn copy(
         let Some(first) = records.first() else {
             let before = std::mem::replace(&mut partitions, consumer.partitions());
             if args.follow && !partitions.is_empty() && partitions != before && io::stderr().is_terminal() {
-                eprintln!("seedlog: this member reads the partitions {partitions:?} of {:?}", args.topic);
+                eprintln!("seedlog: assigned partitions {partitions:?} of {:?}", args.topic);
             }
             continue;
         };
@@ -125,7 +126,9 @@ fn interrupted(args: &Consume) -> Result<(), Failure> {
 /// Never returns.
 async fn explain_the_wait() -> Infallible {
     clock::sleep(JOIN_TAKES_MAX).await;
-    eprintln!("seedlog: waiting for the other members of the group; a killed one counts until its session ends");
+    eprintln!(
+        "seedlog: waiting for the other members of the group; a killed member remains until its session times out"
+    );
     std::future::pending().await
 }
 
@@ -148,10 +151,10 @@ fn skipped(TailError { partition, error }: TailError, args: &Consume) -> Result<
         // The consumer has ended, and each further poll returns the same error.
         error if partition.is_none() => return Err(Failure::call(&args.cluster.servers.shown(), error)),
         Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) if asked < first => {
-            tracing::warn!(partition, "the log has deleted the offsets {asked}..{first} before the group read them");
+            tracing::warn!(partition, "offsets {asked}..{first} were deleted before the group read them");
         }
         Error::Server(ApiError::OffsetOutOfRange { asked, next, .. }) => {
-            tracing::warn!(partition, "the group's offset {asked} is past the end; it goes on at the end, {next}");
+            tracing::warn!(partition, "the group's offset {asked} is past the end; continuing from the end, {next}");
         }
         error => return Err(Failure::call(&args.cluster.servers.shown(), error)),
     }

@@ -57,7 +57,7 @@ pub async fn run(
         failed = cluster.serve(&dir, format) => failed.map(|never| match never {}),
     };
     match &ended {
-        Ok(()) => eprintln!("stopping all nodes: finishing the requests in progress (a second signal stops at once)"),
+        Ok(()) => eprintln!("stopping all nodes: finishing in-flight requests (a second signal stops immediately)"),
         Err(failure) => eprintln!("stopping all nodes: {failure}"),
     }
 
@@ -70,7 +70,7 @@ pub async fn run(
     let used: Vec<&str> = places.iter().filter(is_used).map(|place| place.name.as_str()).collect();
     if !used.is_empty() {
         eprintln!(
-            "{} was started by another command and still runs; the data stays in {}",
+            "{} was started by another command and is still running; the data stays in {}",
             used.join(", "),
             dir.path.display()
         );
@@ -99,7 +99,7 @@ impl Cluster<'_> {
                 () = clock::sleep(POLL_EVERY) => {
                     if let Some(now) = self.leader().await.filter(|now| *now != leads) {
                         leads = now;
-                        eprintln!("{} leads now", self.places[now].name);
+                        eprintln!("{} is now the leader", self.places[now].name);
                     }
                     continue;
                 }
@@ -122,11 +122,11 @@ impl Cluster<'_> {
         }
         if all_ended {
             let how = ending(status);
-            return Err(Failure::new(format!("{name} has ended ({how}), the last node that this command had started")));
+            return Err(Failure::new(format!("{name} exited ({how}), the last node that this command had started")));
         }
 
         eprintln!(
-            "{name} has ended ({}), the other nodes go on; to start it again:\n  seedlog {}",
+            "{name} exited ({}), the other nodes keep running; to restart it:\n  seedlog {}",
             ending(status),
             self.places[number].arguments().join(" ")
         );
@@ -257,7 +257,7 @@ impl Cluster<'_> {
     fn suggestions(&self, leader: usize, dir: &Dir) -> String {
         let mut text = format!("\na cluster of {} nodes on loopback:\n", self.places.len());
         for (number, (place, child)) in self.places.iter().zip(&self.children).enumerate() {
-            let leads = if number == leader { ", leads" } else { "" };
+            let leads = if number == leader { ", leader" } else { "" };
             let rpc = place.rpc_addr();
             let http = place.http_addr;
             let pid = child.pid();
@@ -267,8 +267,11 @@ impl Cluster<'_> {
         let at = |place: &Place| NodeAddrs { rpc: place.rpc_addr(), http: place.http_addr };
         let first = &self.places[0];
         let last = &self.places[self.places.len() - 1];
-        let page =
-            if self.secured.is_none() { format!("  http://{} in a browser\n", first.http_addr) } else { String::new() };
+        let page = if self.secured.is_none() {
+            format!("  http://{} in a browser (web UI)\n", first.http_addr)
+        } else {
+            String::new()
+        };
         let addrs: Vec<String> = self.places.iter().map(|place| place.rpc_addr().to_string()).collect();
         let _ = write!(
             text,
@@ -291,5 +294,5 @@ impl Cluster<'_> {
 }
 
 fn ended(name: &str, status: ExitStatus) -> Failure {
-    Failure::new(format!("{name} has ended by itself ({})", ending(status)))
+    Failure::new(format!("{name} exited unexpectedly ({})", ending(status)))
 }

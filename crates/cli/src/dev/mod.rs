@@ -94,7 +94,7 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
     let http_addr = http_addr.map_err(|why| Failure::new(format!("--http-addr {}: {why}", args.http_addr)))?;
     if !args.insecure && !args.tls && !http_addr.ip().to_canonical().is_loopback() {
         return Err(Failure::usage(format!(
-            "HTTP would listen on {http_addr} without TLS, and everyone who reaches this address could read and write. \
+            "HTTP would listen on {http_addr} without TLS, and anyone who can reach this address could read and write. \
              Either stay on loopback with --http-addr 127.0.0.1:8080, or allow it with --insecure"
         )));
     }
@@ -164,8 +164,8 @@ async fn refuse_other_nodes(dir: &Path, nodes: u16) -> Result<(), Failure> {
     if let Some(held) = held.await {
         let dir = dir.display();
         return Err(Failure::usage(format!(
-            "{dir} was made with --nodes {held} and cannot be used with --nodes {nodes}: use the same number or another \
-             directory"
+            "{dir} was made with --nodes {held} and cannot be used with --nodes {nodes}: use the same number or \
+             another directory"
         )));
     }
     Ok(())
@@ -177,7 +177,7 @@ fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>) -> String {
     let node = agent.http_addr().map(|http| NodeAddrs { rpc, http });
     let http = node.map_or_else(String::new, |node| curl_lines(node, node, secured));
     let page = agent.http_addr().filter(|_| secured.is_none());
-    let page = page.map_or_else(String::new, |http| format!("  http://{http} in a browser\n"));
+    let page = page.map_or_else(String::new, |http| format!("  http://{http} in a browser (web UI)\n"));
     format!(
         "\none node on loopback: gRPC and Kafka {rpc}{}; data in {}{}\n\ntry:\n{page}{http}  \
          seq 1 100000 | seedlog produce{addr}\n  \

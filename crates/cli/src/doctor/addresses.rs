@@ -44,8 +44,9 @@ pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> V
     let brokers = match metadata(&first.addr, dialer).await {
         Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
         Err(why) => {
-            let what = format!("{} answers gRPC, but not Kafka's protocol: {why}", first.addr);
-            let advice = "if a proxy is at this address, let it pass TCP connections on, and not HTTP/2 requests";
+            let what = format!("{} serves gRPC, but not the Kafka protocol: {why}", first.addr);
+            let advice =
+                "if a proxy is at this address, configure it to forward TCP connections instead of HTTP/2 requests";
             let finding = finding("NO_KAFKA", Certainty::Likely, what, advice);
             return vec![(String::new(), Located { node: None, finding })];
         }
@@ -79,13 +80,13 @@ pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> V
     let about = |Probe { address, member, reached }: &Probe<'_>| {
         let (reason, certainty, fault) = match reached {
             Reached::Nothing(why) => (UNREACHABLE, Certainty::Likely, why.clone()),
-            Reached::OtherCluster(id) => (WRONG, Certainty::Certain, format!("another cluster answers there, {id}")),
+            Reached::OtherCluster(id) => (WRONG, Certainty::Certain, format!("another cluster responds there, {id}")),
             Reached::Node(Some(node)) if member.is_some_and(|member| member.listed.id != node.id) => {
-                (WRONG, Certainty::Certain, format!("another node answers there, {} ({})", node.name, node.id))
+                (WRONG, Certainty::Certain, format!("another node responds there, {} ({})", node.name, node.id))
             }
             Reached::Node(_) => return None,
         };
-        let what = format!("clients of Kafka at {} are told to use {address}, but {fault}", first.addr);
+        let what = format!("Kafka clients at {} are told to use {address}, but {fault}", first.addr);
         let finding = finding(reason, certainty, what, &*advice);
         Some((address.clone(), Located { node: member.map(Member::shown), finding }))
     };
@@ -105,8 +106,9 @@ fn advice(given: &str, members: &[Member], working: &BTreeMap<&str, &str>) -> St
         ),
     };
     format!(
-        "if the node has just stopped, look again after 10 seconds. Otherwise, for clients on this machine, {set}. If \
-         the address is right, open the way to it. If other nodes do not reach it either, correct --advertise-host"
+        "if the node has just stopped, check again in 10 seconds. Otherwise, for clients on this machine, {set}. If \
+         the address is right, check firewalls and routing. If other nodes cannot reach it either, correct \
+         --advertise-host"
     )
 }
 
@@ -138,7 +140,7 @@ async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
         return Reached::Nothing("this name does not resolve on this machine".to_owned());
     }
     match metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
-        Err(why) => return Reached::Nothing(format!("no broker answers this machine there: {why}")),
+        Err(why) => return Reached::Nothing(format!("no broker is reachable there from this machine: {why}")),
         Ok(Some(other)) if other != cluster_id => return Reached::OtherCluster(other),
         Ok(_) => {}
     }

@@ -49,14 +49,14 @@ fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Fin
             "CERTIFICATE_REFUSED",
             Certainty::Certain,
             format!("other nodes refuse a node that uses this file: the certificate {cert} {fault}"),
-            "create a new one with `seedlog certs issue`, with the names of the node and by the CA of the nodes",
+            "create a new one with `seedlog certs issue`, with the node's host names and signed by the nodes' CA",
         )),
         Err(error) => Some(unusable(error)),
     }
 }
 
 fn unusable(why: impl std::fmt::Display) -> Finding {
-    let advice = "correct the file; a running node goes on with its old content";
+    let advice = "correct the file; a running node keeps using the previous version";
     finding("CERTIFICATE_UNUSABLE", Certainty::Certain, why.to_string(), advice)
 }
 
@@ -74,8 +74,8 @@ pub fn expiring<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
                 reason,
                 Certainty::Certain,
                 format!("the certificate {} {ends} at {}", file.display(), shown(ms)),
-                "replace the file: `seedlog certs issue DIR NAME --force` renews it (see --valid-for), and nodes need no \
-                 restart",
+                "replace the file: `seedlog certs issue DIR NAME --force` renews it (see --valid-for), and nodes need \
+                 no restart",
             ))
         }
     };
@@ -87,12 +87,12 @@ fn expiry(file: &Path) -> Result<i64, String> {
     let content = std::fs::read(file).map_err(|error| error.to_string())?;
     let mut first = None;
     for pem in Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)) {
-        let pem = pem.map_err(|error| format!("it is not in the format PEM: {error}"))?;
+        let pem = pem.map_err(|error| format!("it is not in PEM format: {error}"))?;
         if pem.label == "CERTIFICATE" {
             let certificate = pem.parse_x509().map_err(|error| format!("it has a damaged certificate: {error}"))?;
             let ms = certificate.validity().not_after.timestamp().saturating_mul(1000);
             first = Some(first.map_or(ms, |first: i64| first.min(ms)));
         }
     }
-    first.ok_or_else(|| "it has no certificate in the format PEM".to_owned())
+    first.ok_or_else(|| "it has no certificate in PEM format".to_owned())
 }

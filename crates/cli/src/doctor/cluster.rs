@@ -31,7 +31,7 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     let given = match connect::responding(connection).await {
         Ok(found) => {
             let advice =
-                "name only the nodes of one cluster; a node joins another cluster only with an empty data directory";
+                "list only the nodes of one cluster; a node joins another cluster only with an empty data directory";
             let mixed = connect::check_one_cluster(&found).err();
             report.add(mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
             found
@@ -93,7 +93,7 @@ fn connection_failed(failure: &Failure) -> Finding {
                       the CA of the nodes: see --tls-cert, --tls-key and --tls-ca";
         finding("ACCESS_REFUSED", Certainty::Certain, what, advice)
     } else {
-        let advice = "start a node, or name another node with --addr; on the machine of a node that does not \
+        let advice = "start a node, or specify another node with --addr; on the machine of a node that does not \
                       start, run `seedlog doctor --config-file FILE`";
         finding("NO_ANSWER", Certainty::Certain, what, advice)
     }
@@ -129,11 +129,10 @@ async fn ask(
         && is_unreachable(error)
     {
         let what = format!(
-            "the node answers at {}, but tells its clients and the other nodes to use {advertised}, where this machine \
-             does not reach it: {error}",
+            "the node responds at {}, but advertises {advertised}, which is unreachable from this machine: {error}",
             first.addr
         );
-        let advice = "correct advertise-host, or open the way to this address";
+        let advice = "correct advertise-host, or allow traffic to this address";
         found = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
         began = clock::now();
         response = first.client.diagnose(with_details).await;
@@ -148,8 +147,8 @@ async fn ask(
         }
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {
-            let what = format!("the node did not say what is wrong with it: {error}");
-            let advice = "look at the node's log; a node of an older version cannot tell";
+            let what = format!("the node returned no diagnostics: {error}");
+            let advice = "check the node's log; older versions do not support diagnostics";
             Ok((found.or_else(|| about(finding("NO_DIAGNOSIS", Certainty::Possible, what, advice))), None))
         }
     }
@@ -171,16 +170,16 @@ fn silent(member: &Member) -> Option<Located> {
         finding(
             "NOT_SERVING",
             Certainty::Certain,
-            format!("the node does not serve yet: {error}"),
+            format!("the node is not serving yet: {error}"),
             "wait, or run `seedlog doctor --config-file FILE` on the machine of this node",
         )
     } else if member.is_alive() {
         finding(
             addresses::UNREACHABLE,
             Certainty::Likely,
-            format!("gossip has heard the node in the last seconds, but this machine does not reach it at {addr}"),
-            "look again after 10 seconds, because the node may have just stopped; then correct advertise-host on this node, \
-             or open the way to this address; with TLS, check that the node's certificate names this host",
+            format!("gossip reports the node as alive, but this machine cannot reach it at {addr}"),
+            "check again in 10 seconds, because the node may have just stopped; then correct advertise-host on this \
+             node, or allow traffic to this address; with TLS, check that the node's certificate names this host",
         )
     } else if !member.is_member() {
         // A node that left is down on purpose.
@@ -189,7 +188,7 @@ fn silent(member: &Member) -> Option<Located> {
         finding(
             "NODE_DOWN",
             Certainty::Certain,
-            format!("the node does not answer at {addr}"),
+            format!("the node is not responding at {addr}"),
             "start the node; if it does not start, run `seedlog doctor --config-file FILE` on its machine; if it never \
              comes back, run `seedlog cluster remove` or `seedlog cluster replace`",
         )

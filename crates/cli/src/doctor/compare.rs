@@ -65,7 +65,7 @@ fn versions(members: &[Member]) -> Option<Finding> {
         members.iter().filter_map(|member| member.own.as_ref().ok()).map(|own| &*own.version).collect();
     let listed = Vec::from_iter(versions.iter().copied()).join(", ");
     let what = format!("the nodes have different versions: {listed}");
-    let advice = "finish the upgrade: replace the program of the other nodes, one node at a time";
+    let advice = "finish the upgrade: upgrade the remaining nodes, one at a time";
     (versions.len() > 1).then(|| finding("VERSIONS_DIFFER", Certainty::Possible, what, advice))
 }
 
@@ -80,7 +80,7 @@ fn voters(members: &[Member]) -> Option<Finding> {
 /// A member that serves, and that the gossip of the leader does not hear.
 fn silent_gossip(member: &Member) -> Option<Located> {
     let gossip = member.listed.gossip.as_ref().filter(|_| member.is_ready() && !member.is_alive())?;
-    let what = format!("the node is ready, but gossip does not hear it at {}", gossip.addr);
+    let what = format!("the node is ready, but gossip cannot reach it at {}", gossip.addr);
     let advice = "open this UDP port between the nodes, and give all of them the same gossip key";
     Some(Located { node: Some(member.shown()), finding: finding("GOSSIP_SILENT", Certainty::Likely, what, advice) })
 }
@@ -95,9 +95,10 @@ fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
         "OTHER_CLUSTER",
         Certainty::Likely,
         format!("the node belongs to the cluster {}, and gossips with the nodes of {own}", listed.cluster_id),
-        "find out which cluster has the records that you need: the node that you asked may be the wrong one. Then correct \
-         data-dir or start-join-addrs on the nodes of the other cluster; only an empty data directory can join. If both \
-         clusters are wanted, give each its own gossip key: nothing else parts their gossip again",
+        "find out which cluster has the records that you need: the node that you asked may be the wrong one. Then \
+         correct data-dir or start-join-addrs on the nodes of the other cluster; only an empty data directory can \
+         join. If both clusters are wanted, give each its own gossip key: this is the only way to separate their \
+         gossip",
     );
     is_foreign.then(|| Located { node: Some(member.shown()), finding })
 }

@@ -59,7 +59,7 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
         found.push(finding(
             "SLOW_DISK",
             Certainty::Likely,
-            format!("a sync of the disk takes {sync:?}, which is too long for a heartbeat of {heartbeat:?}"),
+            format!("a disk sync takes {sync:?}, which is too long for a heartbeat of {heartbeat:?}"),
             format!("set heartbeat-ms to at least {} on every node, or use a faster disk", least.as_millis()),
         ));
     }
@@ -75,8 +75,8 @@ async fn unknown_names(config: &Config) -> Vec<Finding> {
     let mut found = Vec::new();
     for address in &config.join {
         if let Err(error) = seedlog_runtime::resolve(address).await {
-            let what = format!("the address {address} in start-join-addrs has no IP address: {error}");
-            let advice = "correct the name, or the name server of this machine";
+            let what = format!("the address {address} in start-join-addrs does not resolve: {error}");
+            let advice = "correct the name, or this machine's DNS configuration";
             found.push(finding("UNKNOWN_ADDRESS", Certainty::Likely, what, advice));
         }
     }
@@ -90,7 +90,7 @@ fn of_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<F
         (Some(unwritable), _) => Some(unwritable),
         (None, Ok(())) => None,
         (None, Err(StartError::DataDir(OpenError::Locked { .. }))) => {
-            eprintln!("seedlog: a node uses this data directory now, so its files and the ports were not checked");
+            eprintln!("seedlog: this data directory is in use by a node, so its files and the ports were not checked");
             return (Vec::new(), dir);
         }
         (None, Err(error @ StartError::NothingToJoin { .. })) => {

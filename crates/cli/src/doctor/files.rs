@@ -35,7 +35,7 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
                 Some(format!("the node cannot start again, because {} is damaged: {what}", path.display()))
             }
             Err(OpenError::Io { error, .. }) if DiskError::is_of_the_device(&error) => {
-                Some(format!("the node cannot start again, because its disk fails: {error}"))
+                Some(format!("the node cannot start again, because its disk is failing: {error}"))
             }
             // A lack of file descriptors, for example, is not damage.
             _ => None,

@@ -39,7 +39,7 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
         finding(
             "CLOCK_NOT_SYNCHRONISED",
             Certainty::Possible,
-            "the kernel says that no program synchronises the clock of this machine",
+            "the kernel reports that this machine's clock is not synchronised",
             "run an NTP service such as chrony; on a virtual machine the host may do it instead",
         )
     });

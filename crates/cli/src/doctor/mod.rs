@@ -67,7 +67,8 @@ pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Exit {
     };
 
     let shown: Vec<Value> = findings.iter().map(as_json).collect();
-    let text = if findings.is_empty() { format!("nothing found; checked: {checked}\n") } else { as_text(&findings) };
+    let text =
+        if findings.is_empty() { format!("no problems found; checked: {checked}\n") } else { as_text(&findings) };
     let done = output::result(format, &json!({ "findings": shown }), &text)?;
     Ok(if findings.is_empty() { done } else { ExitCode::from(FINDINGS) })
 }

@@ -36,8 +36,8 @@ impl Node {
         let segment = config.log.segment_bytes_max;
         if let Some(max) = file_bytes_max().ok().filter(|max| *max < segment) {
             return Err(Failure::new(format!(
-                "this process may write files of at most {} (`ulimit -f`; in systemd: LimitFSIZE), and a segment has up to {} \
-                 (`seedlog agent --segment-bytes-max`)",
+                "this process may write files of at most {} (`ulimit -f`; in systemd: LimitFSIZE), and a segment has \
+                 up to {} (`seedlog agent --segment-bytes-max`)",
                 Size(max),
                 Size(segment)
             )));
@@ -100,7 +100,7 @@ impl Program for Running {
 
     fn findings(&self) -> Vec<Finding> {
         let rejected = watched_files::rejected().into_iter().map(|why| {
-            let what = format!("the node rejects a changed file, and uses its earlier content: {why}");
+            let what = format!("the node rejected a changed file, and still uses the previous version: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
         });
         let damaged = check_small_files(Arc::new(RealDisk), &self.node.data_dir).err().map(|error| {

@@ -118,7 +118,7 @@ async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<
     let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(addr, error))?;
     let visible_offsets = show::partitions(&group).filter(|(_, partition)| partition.offset.is_some()).count();
     if visible_offsets < group.offsets as usize {
-        let what = format!("the group {:?} has offsets of topics that you may not see", args.name);
+        let what = format!("the group {:?} has offsets for topics that you cannot access", args.name);
         return Err(Failure::usage(format!("nothing was changed: {what}; choose a topic with --topic")));
     }
 
@@ -126,7 +126,7 @@ async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<
     let needs_single_topic = args.partition.is_some() || matches!(args.to, StartAt::Offset(_));
     if names.is_empty() || (names.len() > 1 && needs_single_topic) {
         let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };
-        let message = format!("the group {:?} has offsets of {topics}: choose one with --topic", args.name);
+        let message = format!("the group {:?} has offsets for {topics}: choose one with --topic", args.name);
         return Err(Failure::usage(message));
     }
     Ok(names)

@@ -82,7 +82,7 @@ fn as_text(group: &Group) -> String {
     let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row));
     text += &format!("\n{rows}");
     if partitions(group).any(|(_, it)| it.offset.is_none() && it.first_offset < it.next_offset) {
-        text += "\nThe lag leaves out the partitions without a committed offset.\n";
+        text += "\nThe lag excludes partitions without a committed offset.\n";
     }
     if partitions(group).any(|(_, it)| it.offset > Some(it.next_offset)) {
         text += "\nAn offset is past the end, so the group may skip records. `seedlog group seek` corrects it.\n";

@@ -47,7 +47,7 @@ pub async fn run(args: Hook) -> Exit {
     let cannot = |error| Failure::new(format!("cannot listen on {}: {error}", args.listen));
     let listener = TcpListener::bind(&args.listen).await.map_err(cannot)?;
     let addr = listener.local_addr().map_err(cannot)?;
-    tracing::info!("serves Metacontroller's hooks on {addr}");
+    tracing::info!("serving Metacontroller hooks on {addr}");
     let router = Router::new()
         .route("/sync", post(|body| serve(body, services::sync)))
         .route("/finalize", post(|body| serve(body, services::finalize)))

@@ -39,7 +39,7 @@ impl Logs {
     /// The first wrong level, or that there are too many. Then nothing has changed.
     pub fn set_levels(&self, levels: &[String]) -> Result<String, String> {
         let directives = levels.iter().map(|level| directive(level)).collect::<Result<Vec<_>, _>>()?;
-        let failed = |error: &dyn std::fmt::Display| format!("the log cannot change: {error}");
+        let failed = |error: &dyn std::fmt::Display| format!("cannot change the log levels: {error}");
         let before = self.filter.with_current(ToString::to_string).map_err(|error| failed(&error))?;
         if directives.is_empty() {
             return Ok(before);
@@ -57,7 +57,7 @@ impl Logs {
             ));
         }
 
-        let log_change = || tracing::info!(%before, %after, "the levels of the log have changed");
+        let log_change = || tracing::info!(%before, %after, "log levels changed");
         // Either filter may hide the line.
         let is_visible = tracing::enabled!(Level::INFO);
         if is_visible {
@@ -73,19 +73,22 @@ impl Logs {
 }
 
 fn directive(given: &str) -> Result<Directive, String> {
-    let wrong = |why: String| Err(format!("{given:?}: {why}; an example: seedlog_raft=debug"));
+    let wrong = |why: String| Err(format!("{given:?}: {why}; for example: seedlog_raft=debug"));
     let (module, level) = match given.split_once('=') {
         Some((module, level)) => (Some(module), level),
         None => (None, given),
     };
     if !LEVELS.contains(&level.to_lowercase().as_str()) {
-        return wrong(format!("{level:?} is no level; the levels are {}", LEVELS.join(", ")));
+        return wrong(format!("{level:?} is not a log level; the levels are {}", LEVELS.join(", ")));
     }
 
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_unknown = |name: &str| name.starts_with("seedlog") && !MODULES.contains(&name);
     if let Some(module) = module.filter(|it| !it.split("::").all(is_name) || it.split("::").take(1).any(is_unknown)) {
-        return wrong(format!("{module:?} is no module; the modules are {}, requests and audit", MODULES.join(", ")));
+        return wrong(format!(
+            "{module:?} is not a module; the modules are {}, requests and audit",
+            MODULES.join(", ")
+        ));
     }
     given.parse().map_err(|error| format!("{given:?}: {error}"))
 }
@@ -119,16 +122,16 @@ mod tests {
         }
         for (wrong, why) in [
             ("", "the levels are off, error"),
-            ("loud", "\"loud\" is no level"),
-            ("seedlog_raft=", "\"\" is no level"),
-            ("seedlog_raft", "\"seedlog_raft\" is no level"),
-            ("=debug", "\"\" is no module"),
+            ("loud", "\"loud\" is not a log level"),
+            ("seedlog_raft=", "\"\" is not a log level"),
+            ("seedlog_raft", "\"seedlog_raft\" is not a log level"),
+            ("=debug", "\"\" is not a module"),
             ("seedlog_rafft=debug", "the modules are seedlog, seedlog_agent"),
-            ("[call{x=1}]=debug", "is no level"),
-            ("seedlog_raft=debug,info", "is no level"),
+            ("[call{x=1}]=debug", "is not a log level"),
+            ("seedlog_raft=debug,info", "is not a log level"),
         ] {
             let message = directive(wrong).map(|directive| directive.to_string()).unwrap_err();
-            assert!(message.contains(why) && message.contains("an example: seedlog_raft=debug"), "{message}");
+            assert!(message.contains(why) && message.contains("for example: seedlog_raft=debug"), "{message}");
         }
     }
 

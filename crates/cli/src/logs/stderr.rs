@@ -106,7 +106,7 @@ fn write_queued() {
         queue.has_stopped = false;
         let dropped = std::mem::take(&mut queue.dropped);
         if dropped > 0 {
-            let missing = format!("nobody read this log for a while, so it lacks {}", counted(dropped, "line"));
+            let missing = format!("stderr was blocked, so the log dropped {}", counted(dropped, "line"));
             queue.push(line("WARN", missing).into_bytes());
         }
         WRITTEN.notify_all();

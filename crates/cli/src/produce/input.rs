@@ -78,9 +78,10 @@ struct WholeFile {
 impl Read for WholeFile {
     fn read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
         match self.file.read(chunk)? {
-            0 if self.file.metadata()?.len() < self.bytes => {
-                Err(io::Error::other(format!("the file had {} bytes, and another program has cut it", self.bytes)))
-            }
+            0 if self.file.metadata()?.len() < self.bytes => Err(io::Error::other(format!(
+                "the file had {} bytes, and another program has truncated it",
+                self.bytes
+            ))),
             read => Ok(read),
         }
     }
@@ -97,6 +98,6 @@ mod tests {
         let mut input = Input::open(file.path()).unwrap();
         input.next().await.unwrap().unwrap();
         file.as_file().set_len(0).unwrap();
-        assert!(input.next().await.unwrap_err().to_string().contains("has cut it"));
+        assert!(input.next().await.unwrap_err().to_string().contains("has truncated it"));
     }
 }

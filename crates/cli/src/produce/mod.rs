@@ -342,7 +342,7 @@ async fn pump(
     let Ended { mut why, mut sent_all } = until_first_failure(sending, settling, &mut signals).await;
 
     if matches!(why, Some(Why::Interrupted)) && unsettled.has_more() {
-        eprintln!("stopping: waiting for the answers to the records that were sent (a second signal stops at once)");
+        eprintln!("stopping: waiting for in-flight records to be acknowledged (a second signal stops immediately)");
     }
 
     // With several partitions, acknowledged lines can follow refused ones, so each refused line must count.

@@ -22,7 +22,7 @@ pub struct Template {
 
 /// A line that is not a record in JSON.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {number} is not a record: {why}; an example: {{\"value_text\":\"hi\",\"key_text\":\"k\"}}")]
+#[error("line {number} is not a record: {why}; for example: {{\"value_text\":\"hi\",\"key_text\":\"k\"}}")]
 pub struct BadRecord {
     pub number: u64,
     pub why: String,
@@ -38,7 +38,7 @@ impl Template {
         headers: &[String],
     ) -> Result<Template, Failure> {
         if key_delimiter == Some("") {
-            return Err(Failure::usage("--key-delimiter is empty; an example: --key-delimiter :"));
+            return Err(Failure::usage("--key-delimiter is empty; for example: --key-delimiter :"));
         }
 
         let header = |given: &String| match given.split_once('=') {

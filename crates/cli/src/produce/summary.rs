@@ -141,7 +141,7 @@ fn long_line_advice(line: u64, resumes: bool) -> String {
     if resumes {
         return "shorten or remove this line".to_owned();
     }
-    format!("go on with line {} (`tail -n +{}`), or skip such lines with --continue-on-error", line + 1, line + 1)
+    format!("continue with line {} (`tail -n +{}`), or skip such lines with --continue-on-error", line + 1, line + 1)
 }
 
 /// The failure of a command that stopped early. `sent_all`: every line was sent.
@@ -168,15 +168,15 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
     };
 
     let mut message = format!(
-        "{why}\n  {written:43}{acked}\n  {refused:43}{not_written}\n  sent and not \
-         answered, maybe in the log:   {unknown}"
+        "{why}\n  {written:43}{acked}\n  {refused:43}{not_written}\n  sent with no response, maybe in the log:   \
+         {unknown}"
     );
     if !sent_all {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
     }
     if *resumes && !is_forgotten && !is_lost {
-        message += "\n  the same command goes on with the lines that are missing";
+        message += "\n  run the same command again to append the missing lines";
     } else if let Some(line) = summary.failed_line.filter(|_| summary.has_several_partitions) {
         message += &format!("\n  line {line} is the first that failed; other partitions may have later lines");
     }

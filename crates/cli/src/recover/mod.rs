@@ -83,9 +83,9 @@ fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
 
 fn confirm() -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage("nothing was changed: to go on without a question, use --yes"));
+        return Err(Failure::usage("nothing was changed: to skip the confirmation prompt, use --yes"));
     }
-    eprint!("Found a new cluster without the lost records? Type yes: ");
+    eprint!("Create a new cluster without the lost records? Type yes: ");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
     if answer.trim() == "yes" { Ok(()) } else { Err(Failure::new("nothing was changed")) }
@@ -96,10 +96,10 @@ fn next_steps(dir: &Path, founded: Identity, survivor: &Survivor) -> String {
         "\
 {dir} holds the first node of the new cluster {cluster_id:032x}, with {records} records.
 
-1. Move this directory to the place of the old one, or set --data-dir, and start the node with the settings that it had.
-2. On each other machine, delete or move away the old data directory, and start the node with the settings that it had.
+1. Move this directory to the place of the old one, or set --data-dir, and start the node with its previous settings.
+2. On each other machine, delete or move away the old data directory, and start the node with its previous settings.
    It joins the new cluster and gets all records. Never start a node with its old data again.
-3. Look at the new cluster: seedlog status
+3. Check the new cluster: seedlog status
 ",
         dir = dir.display(),
         cluster_id = founded.cluster_id,

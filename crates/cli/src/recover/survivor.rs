@@ -49,8 +49,8 @@ impl Survivor {
         let stopped = &self.stopped;
         let others = names(stopped);
         if stopped.is_tail_lost {
-            return "LOST: the disk of this node had lost the end of its log. Later records and changes of topics are \
-                    lost, also acknowledged ones."
+            return "LOST: the disk of this node had lost the end of its log. Later records and topic changes are \
+                    lost, including acknowledged ones."
                 .to_owned();
         }
         if !stopped.others_suffice {
@@ -60,14 +60,14 @@ impl Survivor {
         }
         if stopped.has_led {
             return format!(
-                "Probably nothing is lost: this node led the cluster, and has every record that was acknowledged until \
-                 it stopped or lost the others. Later records and changes of topics are lost if {others} elected \
+                "Probably nothing is lost: this node was the leader, and has every record that was acknowledged until \
+                 it stopped or lost the others. Later records and topic changes are lost if {others} elected \
                  another leader after that."
             );
         }
 
         format!(
-            "LOST: later records and changes of topics, if there were any. {others} could acknowledge them before \
+            "LOST: later records and topic changes, if there were any. {others} could acknowledge them before \
              this node received them."
         )
     }
@@ -113,7 +113,7 @@ impl fmt::Display for Survivor {
         if committed_records < appended_records {
             writeln!(
                 f,
-                "The newest {} records are kept, too, although maybe no producer got an answer for them.",
+                "The newest {} records are kept, too, although they may never have been acknowledged.",
                 appended_records - committed_records
             )?;
         }

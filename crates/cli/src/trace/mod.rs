@@ -49,11 +49,12 @@ pub fn run(args: Trace, format: Output) -> Exit {
         None => calls.slowest(args.count),
     };
     if chosen.is_empty() && args.count > 0 {
-        let what = args.id.map_or("the files have no calls".to_owned(), |id| format!("no call has the trace id {id}"));
+        let what =
+            args.id.map_or("the files contain no traces".to_owned(), |id| format!("no request has the trace id {id}"));
         return Err(Failure::new(what));
     }
     if format == Output::Text && args.id.is_none() && chosen.len() < all {
-        eprintln!("{} of {all} calls, the slowest first", chosen.len());
+        eprintln!("{} of {all} requests, slowest first", chosen.len());
     }
     let text: Vec<String> = chosen.iter().map(tree::shown).collect();
     output::result(format, &json!(chosen.iter().map(as_json).collect::<Vec<_>>()), &text.join("\n"))
@@ -73,7 +74,7 @@ fn read(path: &Path, calls: &mut Calls) -> Result<(), Failure> {
     // A line without its end is one that the node did not finish.
     while file.read_until(b'\n', &mut line).map_err(unreadable)? > 0 && line.ends_with(b"\n") {
         number += 1;
-        let no_span = |error| Failure::new(format!("line {number} of {} is no span: {error}", path.display()));
+        let no_span = |error| Failure::new(format!("line {number} of {} is not a span: {error}", path.display()));
         calls.add(serde_json::from_slice(&line).map_err(no_span)?);
         line.clear();
     }

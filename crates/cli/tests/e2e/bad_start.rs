@@ -224,7 +224,7 @@ fn a_node_waits_for_the_name_service_and_says_so() {
 fn a_node_that_gets_a_signal_before_it_can_leave_says_so() {
     let ports = ["--rpc-port=0", "--http-addr=none", "--leave-on-terminate"];
     for (flags, waits) in [
-        (&["--bind-addr=no-such-host.invalid:8401"][..], "as soon as this name has an address"),
+        (&["--bind-addr=no-such-host.invalid:8401"][..], "as soon as this name resolves"),
         (&["--bind-addr=127.0.0.1:0", "--start-join-addrs=127.0.0.1:1"], "belongs to no cluster yet"),
     ] {
         let dir = tempfile::tempdir().unwrap();

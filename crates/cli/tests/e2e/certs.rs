@@ -127,11 +127,11 @@ fn nothing_is_overwritten_without_force() {
         dir.path(),
         &["init", "certs"],
         1,
-        &["certs/ca.pem exists already; nothing was written", "--force deletes"],
+        &["certs/ca.pem already exists; nothing was written", "--force deletes"],
     );
-    refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web.pem exists already", "--force"]);
+    refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web.pem already exists", "--force"]);
     std::fs::remove_file(certs.join("web.pem")).unwrap();
-    refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web-key.pem exists already"]);
+    refused(dir.path(), &["issue", "certs", "web"], 1, &["certs/web-key.pem already exists"]);
     assert!(!certs.join("web.pem").exists());
     std::fs::set_permissions(certs.join("web-key.pem"), std::fs::Permissions::from_mode(0o644)).unwrap();
     must_certs(dir.path(), &["issue", "certs", "web", "--force"]);
@@ -140,7 +140,7 @@ fn nothing_is_overwritten_without_force() {
     assert!(after["web-key.pem"].1 != before["web-key.pem"].1 && after["ca.pem"] == before["ca.pem"]);
     let replaced = self::certs(dir.path(), &["init", "certs", "--force"]);
     assert!(
-        replaced.status.success() && text(&replaced.stderr).contains("renew each other certificate"),
+        replaced.status.success() && text(&replaced.stderr).contains("renew every other certificate"),
         "{replaced:?}"
     );
     assert_ne!(files(&certs)["ca.pem"], before["ca.pem"]);
@@ -175,14 +175,14 @@ fn each_error_names_the_file_or_the_value() {
     refused(at, &["show", "file"], 1, &["file: it has no certificate"]);
     refused(at, &["show", "certs/server-key.pem"], 1, &["only keys"]);
     refused(at, &["init", "file"], 1, &["cannot create the directory file"]);
-    refused(at, &["issue", "certs", "../web"], 2, &["\"../web\" is no name for a file in certs"]);
+    refused(at, &["issue", "certs", "../web"], 2, &["\"../web\" is not a valid file name in certs"]);
     refused(at, &["issue", "certs", "web", "--host", "web:8400"], 2, &["web:8400", "without a port"]);
     refused(at, &["issue", "certs", "web", "--spiffe-id", "web"], 2, &["spiffe://example.org/web"]);
     refused(at, &["issue", "certs", "web", "--valid-for", "9999d"], 2, &["--valid-for 9999d", "expires at 20"]);
     std::fs::copy(at.join("other/ca-key.pem"), at.join("certs/ca-key.pem")).unwrap();
     refused(at, &["issue", "certs", "web"], 1, &["certs/ca-key.pem: it is not the key of certs/ca.pem"]);
     std::fs::copy(at.join("other/server.pem"), at.join("other/ca.pem")).unwrap();
-    refused(at, &["issue", "other", "web"], 1, &["other/ca.pem: it is no certificate of an authority"]);
+    refused(at, &["issue", "other", "web"], 1, &["other/ca.pem: it is not a CA certificate"]);
     assert!(!at.join("certs/web.pem").exists());
     assert_eq!(run(&["certs"], b"").status.code(), Some(2));
     assert!(text(&must(&["certs", "--help"], b"")).contains("Examples:"));
@@ -200,7 +200,7 @@ fn a_renewal_keeps_what_it_does_not_name() {
     let subjects = || names.map(shown).map(|one| ["subject", "names", "identity"].map(|field| one[field].clone()));
     let (before, subjects_before) = (files(dir), subjects());
     for name in ["ca", "CA", "ca-key", "server-key"] {
-        refused(dir, &["issue", ".", name, "--force"], 2, &["the name of the authority or of a key"]);
+        refused(dir, &["issue", ".", name, "--force"], 2, &["reserved for the CA or for a key"]);
     }
     refused(dir, &["issue", ".", "root-client", "--force", "--host", "a"], 2, &["root-client.pem is for a client"]);
     assert!(files(dir) == before);
@@ -251,6 +251,6 @@ fn an_authority_whose_name_repeats_an_attribute_signs_nothing() {
     let pem = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(der));
     std::fs::write(dir.path().join("ca.pem"), pem).unwrap();
     std::fs::write(dir.path().join("ca-key.pem"), key.serialize_pem()).unwrap();
-    refused(dir.path(), &["issue", ".", "web"], 1, &["cannot sign for the authority", "OU=a, OU=b"]);
+    refused(dir.path(), &["issue", ".", "web"], 1, &["cannot sign for the CA", "OU=a, OU=b"]);
     assert_eq!(files(dir.path()).len(), 2);
 }

@@ -208,12 +208,12 @@ fn three_nodes_are_one_log_and_writes_go_on_when_the_leader_is_killed() {
     let next = if now == one { other } else { one };
     let name = cluster.text(next, "name").to_owned();
     let handed = text(&must(&["cluster", "transfer-leader", &name, "--addr", cluster.text(next, "rpc_addr")], b""));
-    assert!(handed.ends_with(&format!(" ({name}) leads\n")), "{handed}");
+    assert!(handed.ends_with(&format!(" ({name}) is now the leader\n")), "{handed}");
     within(SOON, || (cluster.leaders(now) == [name.as_str()]).then_some(()));
 
-    let leads = format!("\n{name} leads now\n");
+    let leads = format!("\n{name} is now the leader\n");
     let said = within(SOON, || Some(cluster.stderr()).filter(|said| said.contains(&leads)));
-    let ended = format!("{leader} has ended (signal 9), the other nodes go on; to start it again:\n  seedlog agent ");
+    let ended = format!("{leader} exited (signal 9), the other nodes keep running; to restart it:\n  seedlog agent ");
     assert!(said.contains(&ended), "{said}");
     assert!((1..=3).all(|number| said.contains(&format!("\nnode-{number} | "))), "{said}");
     assert_eq!(cluster.terminate(), Some(0), "{}", cluster.stderr());
@@ -287,7 +287,7 @@ fn a_node_that_cannot_start_ends_them_all_and_is_named() {
     let output = run(&["dev", "--nodes", "3", "--rpc-port", &rpc, "--http-addr", &http], b"");
     let said = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("node-2 has ended by itself (exit code "), "{said}");
+    assert!(said.contains("node-2 exited unexpectedly (exit code "), "{said}");
     assert!(said.contains(&format!("node-2 | seedlog: cannot listen on 127.0.0.1:{}", rpc_port + 10)), "{said}");
     let refused = run(&["dev", "--nodes", "3", "--rpc-port", "0"], b"");
     assert_eq!(refused.status.code(), Some(2));

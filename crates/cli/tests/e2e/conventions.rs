@@ -103,7 +103,7 @@ fn lines_that_are_too_long_are_named_or_skipped() {
     let lines = [b"one".to_vec(), vec![b'x'; 2 << 20], b"three".to_vec(), vec![b'y'; 9 << 20], b"five".to_vec()];
     let input = lines.join(&b'\n');
     let refused = fails(&[&["produce"][..], &addr].concat(), &input);
-    assert!(refused.contains("line 2 has 2097152 bytes") && refused.contains("go on with line 3"), "{refused}");
+    assert!(refused.contains("line 2 has 2097152 bytes") && refused.contains("continue with line 3"), "{refused}");
     let skipped = fails(&[&["produce", "--continue-on-error"][..], &addr].concat(), &input);
     assert!(skipped.contains("line 2 has more than 1048576 bytes"), "{skipped}");
     assert!(skipped.contains("line 4 has more than 8388608 bytes"), "{skipped}");
@@ -191,9 +191,9 @@ fn a_deletion_asks_again_if_its_amount_grows_during_the_question() {
 fn the_verdict_on_a_cluster_is_the_first_line_and_the_exit_code() {
     let node = Node::start_with(&[]);
     let status = text(&must(&["status", "--addr", &node.rpc], b""));
-    assert!(status.starts_with("The cluster is well: "), "{status}");
+    assert!(status.starts_with("The cluster is healthy: "), "{status}");
     let pong = text(&must(&["node", "ping", "--addr", &node.rpc], b""));
-    assert!(pong.starts_with(&format!("{} answers after ", node.rpc)), "{pong}");
+    assert!(pong.starts_with(&format!("{} responded in ", node.rpc)), "{pong}");
     assert!(fails(&["node", "ping", "--addr", "127.0.0.1:1"], b"").contains("cannot reach 127.0.0.1:1"));
 }
 
@@ -242,7 +242,7 @@ fn the_addresses_that_dev_prints_still_work_when_the_leader_is_killed() {
 #[test]
 fn dev_prints_only_its_banner_while_all_is_well() {
     let (mut dev, banner, lines) = dev(&["--rpc-port", "0", "--http-addr", "127.0.0.1:0"]);
-    assert!(banner.iter().any(|line| line.ends_with(" in a browser")), "{banner:?}");
+    assert!(banner.iter().any(|line| line.ends_with(" in a browser (web UI)")), "{banner:?}");
     interrupt(&dev);
     let all: Vec<String> = banner.into_iter().chain(lines).collect();
     assert!(!all.iter().any(|line| line.contains(" INFO ")), "{all:?}");

@@ -200,7 +200,7 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     user.must("produce -t t -p 5 -m missed");
     user.must("topic trim t 1 -p 5 --yes");
     let warned = text(&user.command("consume -t t -g g").output().unwrap().stderr);
-    assert!(warned.contains("deleted the offsets 0..1 before the group read them"), "{warned}");
+    assert!(warned.contains("offsets 0..1 were deleted before the group read them"), "{warned}");
     user.must("consume -t default -g g");
     user.must("group delete g -t t --yes");
     assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");

@@ -47,8 +47,8 @@ fn a_command_refuses_the_servers_of_two_clusters() {
         let output = run(&[command, &[&*both]].concat(), b"");
         (!output.status.success() && text(&[output.stdout, output.stderr].concat()).contains(wanted)).then_some(())
     };
-    within(SOON, || says(&["produce", "--addr"], "the nodes are of different clusters"));
-    within(SOON, || says(&["mirror", "--status", "--addr", &nodes[0].rpc, "--from"], "of different clusters"));
+    within(SOON, || says(&["produce", "--addr"], "the nodes belong to different clusters"));
+    within(SOON, || says(&["mirror", "--status", "--addr", &nodes[0].rpc, "--from"], "to different clusters"));
     within(SOON, || says(&["doctor", "--addr"], "OTHER_CLUSTER"));
 }
 

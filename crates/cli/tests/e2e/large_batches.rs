@@ -27,7 +27,7 @@ fn a_follower_that_was_down_catches_up_with_batches_of_one_and_a_half_and_three_
     signal("-KILL", &cluster.pid(follower));
     let again = within(SOON, || {
         let said = cluster.stderr();
-        let command = said.split_once("to start it again:\n  seedlog agent ")?.1.lines().next()?;
+        let command = said.split_once("to restart it:\n  seedlog agent ")?.1.lines().next()?;
         Some(format!("exec \"$0\" agent {command}"))
     });
     // The leader keeps the last 16 MiB in memory, and reads the first two batches from its disk. These two and the first

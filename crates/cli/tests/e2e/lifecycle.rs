@@ -87,7 +87,7 @@ fn a_second_process_on_a_directory_is_refused_and_the_first_does_not_notice() {
     assert_eq!(text(&second.stderr), format!("{what}: stop that process, or use another directory\n"));
     let verify = run(&["node", "verify", shown], b"");
     assert_eq!(verify.status.code(), Some(2));
-    assert!(text(&verify.stderr).contains("a running node uses it"), "{}", text(&verify.stderr));
+    assert!(text(&verify.stderr).contains("it is in use by a running node"), "{}", text(&verify.stderr));
     must(&["produce", "--addr", &node.rpc], b"still here\n");
 }
 
@@ -181,7 +181,7 @@ fn a_directory_has_one_node_also_without_its_file_lock() {
         assert_ne!(refused.status.code(), Some(0), "{command:?}");
         let stderr = text(&refused.stderr);
         assert!(
-            stderr.contains("is in use by another process") || stderr.contains("a running node uses it"),
+            stderr.contains("is in use by another process") || stderr.contains("it is in use by a running node"),
             "{stderr}"
         );
     }

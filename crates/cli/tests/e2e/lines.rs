@@ -109,7 +109,7 @@ fn a_refused_line_ends_the_input_and_the_summary_counts_the_lines_before_it() {
     let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(
-        stderr.starts_with("seedlog: line 3 has 2097152 bytes, the limit is 1048576; go on with line 4"),
+        stderr.starts_with("seedlog: line 3 has 2097152 bytes, the limit is 1048576; continue with line 4"),
         "{stderr}"
     );
     assert!(stderr.contains("acknowledged, in the log:                  2\n"), "{stderr}");

@@ -19,7 +19,7 @@ fn a_service_whose_log_a_program_collects_writes_only_json_and_keeps_the_names_o
     for line in &lines {
         assert!(["timestamp", "level", "message", "target"].iter().all(|name| line[name].is_string()), "{line}");
     }
-    let changed = lines.iter().find(|line| line["message"] == "the levels of the log have changed").unwrap();
+    let changed = lines.iter().find(|line| line["message"] == "log levels changed").unwrap();
     assert!(changed["before"].as_str().unwrap().contains("debug"), "{changed}");
     assert!(changed["after"].as_str().unwrap().contains("info"), "{changed}");
 }

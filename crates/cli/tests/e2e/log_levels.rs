@@ -8,7 +8,7 @@ fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
     let node = Node::start_with(&["--log", "warn"]);
     let level = |args: &[&str]| text(&must(&[&["node", "log-level", "--addr", &node.rpc], args].concat(), b""));
     assert!(level(&[]).contains("warn") && level(&[]).contains("openraft=off"), "{}", level(&[]));
-    let changes = || node.stderr().lines().filter(|line| line.contains("the levels of the log have changed")).count();
+    let changes = || node.stderr().lines().filter(|line| line.contains("log levels changed")).count();
     assert_eq!(changes(), 0);
 
     let after = level(&["seedlog_server=debug,INFO"]);
@@ -23,7 +23,7 @@ fn a_level_changes_while_the_node_runs_and_the_change_is_one_line() {
     let refused = run(&["node", "log-level", "--addr", &node.rpc, "info", "seedlog_raft=loud"], b"");
     assert_eq!(refused.status.code(), Some(1));
     let said = text(&refused.stderr);
-    assert!(said.contains("\"loud\" is no level; the levels are off, error, warn"), "{said}");
+    assert!(said.contains("\"loud\" is not a log level; the levels are off, error, warn"), "{said}");
     let refused = node.curl("PUT", "/v1/log-level", r#"{"levels":["seedlog_rafft=info"]}"#);
     assert_eq!((refused.status, &refused.error()["reason"]), (400, &"MALFORMED".into()), "{refused:?}");
     assert_eq!(node.curl("GET", "/v1/log-level", "").body, shown.body);

@@ -143,7 +143,7 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
         signal("-KILL", &cluster.pid(gone));
         let again = within(SOON, || {
             let said = cluster.stderr();
-            let command = said.split_once(&format!("{name} has ended "))?.1.split_once("\n  seedlog ")?.1;
+            let command = said.split_once(&format!("{name} exited "))?.1.split_once("\n  seedlog ")?.1;
             Some(command.split_once('\n')?.0.to_owned())
         });
         let args: Vec<&str> = again.split(' ').collect();

@@ -117,20 +117,20 @@ fn after_a_lost_majority_the_last_node_founds_a_cluster_with_every_record_that_i
     let recover = ["cluster", "recover", "--from", old.to_str().unwrap(), new.to_str().unwrap()];
     let refused = run(&[&recover[..], &["--yes"]].concat(), b"");
     assert_eq!(refused.status.code(), Some(2));
-    assert!(text(&refused.stderr).contains("a running node uses it: stop the node first"), "{refused:?}");
+    assert!(text(&refused.stderr).contains("it is in use by a running node: stop the node first"), "{refused:?}");
     nodes[last].take().unwrap().lose();
     let kept = files(&old);
     let around = run(&[&recover[..4], &[old.parent().unwrap().to_str().unwrap(), "--yes"]].concat(), b"");
     assert!(text(&around.stderr).contains("is not empty"), "{around:?}");
     let asked = run(&recover, b"yes\n");
     assert_eq!((asked.status.code(), new.exists()), (Some(2), false), "it asks on a terminal only");
-    assert!(text(&asked.stderr).contains("to go on without a question, use --yes"), "{asked:?}");
+    assert!(text(&asked.stderr).contains("to skip the confirmation prompt, use --yes"), "{asked:?}");
     let recovered = run(&[&recover[..], &["--yes", "--output", "json"]].concat(), b"");
     let (said, shown) = (text(&recovered.stderr), serde_json::from_slice::<Value>(&recovered.stdout).unwrap());
     let next = shown["survivor"]["topics"][0]["partitions"][0]["next_offset"].as_u64().unwrap();
     assert!(next >= acked, "{acked} records acknowledged, and {shown}");
     assert!(said.contains(&format!("default  0          0..{next}\nimport   0          0..1\n")), "{said}");
-    assert!(said.contains("LOST: later records and changes of topics, if there were any."), "{said}");
+    assert!(said.contains("LOST: later records and topic changes, if there were any."), "{said}");
     assert_eq!(files(&old), kept, "the old directory is unchanged");
     assert_eq!(run(&[&recover[..], &["--yes"]].concat(), b"").status.code(), Some(2), "the new one is taken");
 

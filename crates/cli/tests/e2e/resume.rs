@@ -80,7 +80,7 @@ fn nothing_is_sent_with_other_flags_or_with_a_state_that_cannot_be_trusted_or_sa
     std::fs::create_dir(user.path("g.seedlog.new")).unwrap();
     user.fails("produce -t t --resume g", 1, "cannot write g.seedlog");
     user.write("f.seedlog", &outdated);
-    user.fails(&format!("{RESUME} --accept-copy"), 1, "the state is an outdated copy");
+    user.fails(&format!("{RESUME} --accept-copy"), 1, "that file is an outdated copy");
     for damaged in ["", &outdated.replace("[2]", "[3]")] {
         user.write("f.seedlog", damaged);
         user.fails(RESUME, 1, "f.seedlog is damaged");

@@ -19,7 +19,7 @@ fn the_servers_are_listed_with_the_leader() {
     assert_eq!(rows[0], ["ID", "NAME", "ROLE", "ADDRESS", "LAG"]);
     assert_eq!((rows[1][0], rows[1][2], rows[1][3]), (id, "leader", node.rpc.as_str()), "{shown}");
     let status = text(&must(&["status", "--addr", &node.rpc], b""));
-    assert!(status.starts_with("The cluster is well: ") && status.contains("  FREE "), "{status}");
+    assert!(status.starts_with("The cluster is healthy: ") && status.contains("  FREE "), "{status}");
 }
 
 #[test]

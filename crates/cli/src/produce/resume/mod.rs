@@ -204,6 +204,7 @@ fn refused(input: &Path, why: &str) -> Failure {
     let input = input.display();
     let state = state.display();
     Failure::new(format!(
-        "cannot resume {input}: {why}. To append the whole file again, also lines that the topic has, delete {state}"
+        "cannot resume {input}: {why}. To append the whole file again, including lines already in the topic, delete \
+         {state}"
     ))
 }

@@ -19,7 +19,7 @@ pub enum Lost {
          has. `seedlog consume` shows them"
     )]
     Forgotten { first: u64, last: u64 },
-    #[error("the log has other lines of this producer than the state names, so the state is an outdated copy")]
+    #[error("the producer's position in the log does not match the state file, so that file is an outdated copy")]
     Outdated,
     #[error("the topic has lost records: it no longer has the offset {offset} in partition {partition} as it was")]
     WentBack { partition: u32, offset: u64 },

@@ -33,11 +33,11 @@ fn an_address_without_a_name_or_a_broker_or_of_another_cluster_is_found_and_the_
     };
     for (addr, reason, fault) in [
         ("log.invalid:8400", "ADDRESS_UNREACHABLE", "this name does not resolve"),
-        (&format!("127.0.0.1:{unused}"), "ADDRESS_UNREACHABLE", "no broker answers"),
-        (&other.rpc, "ADDRESS_WRONG", "another cluster answers"),
+        (&format!("127.0.0.1:{unused}"), "ADDRESS_UNREACHABLE", "no broker is reachable"),
+        (&other.rpc, "ADDRESS_WRONG", "another cluster responds"),
     ] {
         let found = found_with(addr);
-        let what = format!("a {reason}: clients of Kafka at {own} are told to use {addr}, but {fault}");
+        let what = format!("a {reason}: Kafka clients at {own} are told to use {addr}, but {fault}");
         let advice = format!("start the node with `--advertise-client-addr {own}`");
         assert!(matches!(&found[..], [one] if one.starts_with(&what) && one.contains(&advice)), "{found:?}");
     }
@@ -58,7 +58,7 @@ fn swapped_addresses_are_found_with_tls_and_the_advice_has_the_right_list() {
     for (found, (node, other)) in found.iter().zip([("node-2", "node-3"), ("node-3", "node-2")]) {
         assert!(found.starts_with(&format!("{node} ADDRESS_WRONG")), "{found}");
         assert!(
-            found.contains(&format!("another node answers there, {other} (")) && found.contains(&advice),
+            found.contains(&format!("another node responds there, {other} (")) && found.contains(&advice),
             "{found}"
         );
     }

@@ -16,7 +16,7 @@ fn a_sound_cluster_has_no_findings_and_a_bug_report_has_everything_but_secrets()
     must(&[&["produce"], &client[..]].concat(), b"a recognisable record\n");
     assert_eq!(doctor(&client), Found::new());
     let said = text(&must(&[&["doctor"], &client[..]].concat(), b""));
-    assert!(said.starts_with("nothing found; checked: node-1 ("), "{said}");
+    assert!(said.starts_with("no problems found; checked: node-1 ("), "{said}");
 
     let file = places.dir.path().join("report.txt");
     let bundle = [&["debug", "bundle", file.to_str().unwrap()], &client[..]].concat();

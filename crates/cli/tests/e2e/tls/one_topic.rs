@@ -79,7 +79,10 @@ fn a_seek_of_a_whole_group_fails_if_the_caller_cannot_see_one_of_its_topics() {
     }
     assert!(run("root-client", "group seek shop -t default --to end").status.success());
     let refused = run("shop", "group seek shop --to end");
-    assert!(text(&refused.stderr).contains("topics that you may not see") && !refused.status.success(), "{refused:?}");
+    assert!(
+        text(&refused.stderr).contains("topics that you cannot access") && !refused.status.success(),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ fn a_node_keeps_its_files_if_the_new_ones_are_unfit_and_the_doctor_names_them() 
     let rejects = |wanted: &[&str]| {
         within(SOON, || {
             let report = text(&run(&args, b"").stdout);
-            let lines: Vec<_> = report.lines().filter(|line| line.contains("rejects a changed file")).collect();
+            let lines: Vec<_> = report.lines().filter(|line| line.contains("rejected a changed file")).collect();
             let is_named = |file: &&str| lines.iter().any(|line| line.contains(file));
             (lines.len() == wanted.len() && wanted.iter().all(is_named)).then_some(())
         })

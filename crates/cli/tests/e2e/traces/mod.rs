@@ -142,7 +142,7 @@ fn the_files_of_a_debug_dir_show_a_call_as_a_tree() {
     let call: serde_json::Value = serde_json::from_slice(&call).unwrap();
     assert_eq!((&call[0]["trace_id"], call[0]["spans"].as_array().unwrap().len()), (&id.into(), steps.len()));
     let unknown = run(&["debug", "trace", traces.to_str().unwrap(), "--id", "nothing"], b"");
-    assert!(text(&unknown.stderr).contains("no call has the trace id nothing"), "{unknown:?}");
+    assert!(text(&unknown.stderr).contains("no request has the trace id nothing"), "{unknown:?}");
 }
 
 #[test]
