@@ -11,7 +11,7 @@
 mod faults;
 mod links;
 // The end-to-end tests have the same hosts.
-#[path = "../../../crates/cli/tests/e2e/faults/network.rs"]
+#[path = "../../../crates/cli/tests/e2e/fixtures/faults/network.rs"]
 #[allow(dead_code, reason = "the end-to-end tests use more of it")]
 mod network;
 mod node;

@@ -1,71 +1,24 @@
 //! Tests of the `seedlog` command with real processes, sockets and files. The system chooses the ports, and the tests
 //! read them from the line that a node prints when it is ready.
+//!
+//! Each directory has the tests of one subject. `fixtures` has their shared helpers.
 
 // The lints are for the product. Tests read its files and wait for its processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod admin;
-mod agent;
+mod api;
 mod backup;
-mod bad_input;
-mod bad_start;
-mod bench;
-mod between_nodes;
-mod certs;
-mod chapter_1;
-mod client_addrs;
+mod cli;
 mod cluster;
-mod conditions;
-mod connections;
-mod conventions;
-mod copied_directory;
-mod copy;
-mod crash;
-mod deadlines;
+mod consume;
+mod disk;
 mod doctor;
-mod earlier_copy;
 mod faults;
-mod feature_level;
-mod forgotten;
-mod full_disk;
-mod gossip_key;
-mod groups;
-mod grpc_bytes;
-mod health;
-mod identity;
-mod k8s_hook;
-mod large_batches;
-mod lifecycle;
-mod lines;
-mod log_format;
-mod log_levels;
-mod log_lines;
-mod lost_disk;
-mod majority;
-mod memory;
-mod metrics;
+mod fixtures;
+mod limits;
 mod mirror;
 mod node;
-mod overtaken;
-mod preloaded;
-mod process;
-mod read_only;
-mod records;
-mod recover;
-mod resume;
-mod servers;
-mod shell;
-mod space;
-mod stalled_disk;
-mod surprises;
-mod tail;
+mod observability;
+mod produce;
+mod recovery;
 mod tls;
-mod tools;
-mod topics;
-mod traces;
-mod typed;
-mod unreachable;
-mod v1;
-mod waiting;
-mod web_pages;
-mod wrong_clock;

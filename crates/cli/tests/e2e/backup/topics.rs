@@ -1,7 +1,7 @@
 //! Backups of several topics.
 
-use super::{Scratch, backup, chunks, refused, start, verify};
-use crate::node::{Node, must, run, text};
+use crate::fixtures::backup::{Scratch, backup, chunks, refused, start, verify};
+use crate::fixtures::node::{Node, must, run, text};
 use serde_json::json;
 
 /// Runs the command `line` against the node, and returns its stdout.
@@ -11,8 +11,10 @@ fn at(node: &Node, line: &str) -> String {
 
 #[test]
 fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
-    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-    let (target, before) = (scratch.path("backup"), scratch.path("before"));
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    let before = scratch.path("before");
     at(&node, "topic create orders --partitions 2");
     at(&node, "produce -t orders -p 1 -m old");
     at(&node, "topic delete orders --yes");
@@ -36,8 +38,10 @@ fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
 
 #[test]
 fn a_deletion_that_the_log_removed_between_two_backups_is_the_last_one_all_the_same() {
-    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    let dir = scratch.path("restored");
     at(&node, "produce -t orders -m old");
     at(&node, "topic delete orders --yes");
     // A segment of this size goes as soon as no topic has records.
@@ -79,8 +83,8 @@ fn a_restore_after_a_gap_has_the_records_of_a_deleted_topic_or_fails() {
     backup(&target, &node.rpc);
 
     let dir = scratch.path("deletion");
-    let early = crate::node::run(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
-    assert!(early.status.success() && crate::node::text(&early.stderr).contains("ends before a gap"), "{early:?}");
+    let early = run(&["backup", "restore", &target, &dir, "--until-deletion", "orders"], b"");
+    assert!(early.status.success() && text(&early.stderr).contains("ends before a gap"), "{early:?}");
     assert_eq!(at(&start(&dir), "consume -t orders"), "old\n");
 
     let dir = scratch.path("offset");
@@ -93,8 +97,10 @@ fn a_restore_after_a_gap_has_the_records_of_a_deleted_topic_or_fails() {
 
 #[test]
 fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
-    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    let dir = scratch.path("restored");
     at(&node, "topic create orders --partitions 2");
     for value in ["a", "b", "c"] {
         for place in ["-t orders -p 0", "-t orders -p 1", "-t visits"] {
@@ -129,8 +135,10 @@ fn an_offset_of_one_partition_ends_all_topics_even_if_its_topic_is_deleted() {
 
 #[test]
 fn a_restore_needs_the_chunks_from_the_oldest_record_of_any_topic_on() {
-    let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-    let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    let dir = scratch.path("restored");
     for topic in ["default", "default", "default", "default", "quiet", "default"] {
         at(&node, &format!("produce -t {topic} -m a"));
         backup(&target, &node.rpc);
@@ -138,7 +146,9 @@ fn a_restore_needs_the_chunks_from_the_oldest_record_of_any_topic_on() {
     at(&node, "topic trim default 5 --yes");
     backup(&target, &node.rpc);
     let chunks = chunks(&target);
-    chunks[..4].iter().for_each(|(file, _)| std::fs::remove_file(file).unwrap());
+    for (file, _) in &chunks[..4] {
+        std::fs::remove_file(file).unwrap();
+    }
     must(&["backup", "restore", &target, &dir], b"");
     let restored = start(&dir);
     assert_eq!([at(&restored, "consume -t quiet"), at(&restored, "consume")], ["a\n", ""]);
@@ -151,8 +161,10 @@ fn a_time_in_a_gap_is_refused_if_more_than_a_trim_has_happened_there() {
     for (line, is_restored) in
         [("topic list", true), ("topic fence default 7", false), ("group seek g -t default --to end", false)]
     {
-        let (node, scratch) = (Node::start_with(&[]), Scratch::new());
-        let (target, dir) = (scratch.path("backup"), scratch.path("restored"));
+        let node = Node::start_with(&[]);
+        let scratch = Scratch::new();
+        let target = scratch.path("backup");
+        let dir = scratch.path("restored");
         must(&["produce", "--addr", &node.rpc], ("x".repeat(600_000) + "\n").repeat(2).as_bytes());
         backup(&target, &node.rpc);
         at(&node, line);

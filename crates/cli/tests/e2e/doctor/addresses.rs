@@ -1,12 +1,15 @@
-use super::Places;
-use crate::cluster::{free_ports, within};
-use crate::node::{Node, SOON, run, text};
+//! Findings about the addresses that nodes advertise to clients.
+
+use crate::fixtures::doctor::{Places, doctor, found, refs};
+use crate::fixtures::node::{Node, SOON, run, text};
+use crate::fixtures::ports::free_ports;
+use crate::fixtures::wait::within;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 
 /// The findings about addresses, each as "NODE REASON: WHAT; ADVICE". A busy machine may cause other findings.
 fn findings(client: &[String]) -> Vec<String> {
-    let output = run(&[&["doctor", "--output", "json"], &super::refs(client)[..]].concat(), b"");
+    let output = run(&[&["doctor", "--output", "json"], &refs(client)[..]].concat(), b"");
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
     let shown = |finding: &Value| {
         let [node, reason, what, advice] =
@@ -24,7 +27,8 @@ fn an_address_without_a_name_or_a_broker_or_of_another_cluster_is_found_and_the_
     let dir = tempfile::tempdir().unwrap();
     let other = Node::start(&dir.path().join("other"));
     let (port, unused) = free_ports();
-    let (data, own) = (dir.path().join("data"), format!("127.0.0.1:{port}"));
+    let data = dir.path().join("data");
+    let own = format!("127.0.0.1:{port}");
     let found_with = |addr: &str| {
         let flags = ["--data-dir", data.to_str().unwrap(), "--bootstrap", "--node-name", "a"];
         let addresses = ["--rpc-port", &port.to_string(), "--advertise-client-addr", addr];
@@ -49,7 +53,7 @@ fn swapped_addresses_are_found_with_tls_and_the_advice_has_the_right_list() {
     let places = Places::new();
     let [one, two, three] = [0, 10, 20].map(|more| format!("127.0.0.1:{}", places.port + more));
     let swapped = format!("--advertise-client-addr=node-1={one},node-2={three},node-3={two}");
-    let start = |number| Node::agent(&[&super::refs(&places.flags(number, "server"))[..], &[&swapped]].concat(), &[]);
+    let start = |number| Node::agent(&[&refs(&places.flags(number, "server"))[..], &[&swapped]].concat(), &[]);
     let nodes = [1, 2, 3].map(start);
     places.wait_for_three_voters(&nodes[0]);
     // The command leaves a node out until it is ready.
@@ -69,17 +73,19 @@ async fn a_proxy_that_passes_only_http_on_is_found() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, behind) = (proxy.local_addr().unwrap().to_string(), node.rpc.clone());
+    let address = proxy.local_addr().unwrap().to_string();
+    let behind = node.rpc.clone();
     tokio::spawn(async move {
         loop {
-            let (mut client, mut first) = (proxy.accept().await.unwrap().0, [0]);
+            let mut client = proxy.accept().await.unwrap().0;
+            let mut first = [0];
             if client.peek(&mut first).await.is_ok() && first[0].is_ascii_alphabetic() {
                 let mut server = TcpStream::connect(&behind).await.unwrap();
                 tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
             }
         }
     });
-    let no_kafka = super::found("", "NO_KAFKA");
-    assert!(super::doctor(&["--addr", &address]).contains(&no_kafka));
-    assert!(!super::doctor(&["--addr", &node.rpc]).contains(&no_kafka));
+    let no_kafka = found("", "NO_KAFKA");
+    assert!(doctor(&["--addr", &address]).contains(&no_kafka));
+    assert!(!doctor(&["--addr", &node.rpc]).contains(&no_kafka));
 }

@@ -1,5 +1,7 @@
-use super::{Found, Places, doctor, found, refs};
-use crate::node::{Node, must, run};
+//! Findings about the configuration of nodes.
+
+use crate::fixtures::doctor::{Found, Places, doctor, found, refs};
+use crate::fixtures::node::{Node, must, run};
 use std::net::TcpListener;
 
 #[test]

@@ -1,7 +1,10 @@
-use super::{Found, Places, doctor, found, refs};
-use crate::cluster::within;
-use crate::node::{Node, SOON};
-use crate::preloaded::compile;
+//! Findings about common operational mistakes.
+
+use crate::fixtures::doctor::{Found, Places, doctor, found, refs};
+use crate::fixtures::node::{Node, SOON, run, text};
+use crate::fixtures::ports::free_ports;
+use crate::fixtures::preloaded::compile;
+use crate::fixtures::wait::within;
 use std::process::Command;
 
 /// The clock is wrong by `AHEAD_S`, and each sync of a file takes `SYNC_MS` longer.
@@ -70,10 +73,12 @@ fn an_address_that_nobody_reaches_and_a_full_disk_are_found() {
 #[test]
 fn a_node_that_gossips_with_another_cluster_is_found() {
     let dir = tempfile::tempdir().unwrap();
-    let (port, _) = crate::cluster::free_ports();
+    let (port, _) = free_ports();
     let start = |number: u16, more: &[&str]| {
-        let (name, port) = (format!("node-{number}"), port + 10 * number);
-        let (data_dir, gossip) = (dir.path().join(&name).display().to_string(), format!("127.0.0.1:{}", port + 1));
+        let name = format!("node-{number}");
+        let port = port + 10 * number;
+        let data_dir = dir.path().join(&name).display().to_string();
+        let gossip = format!("127.0.0.1:{}", port + 1);
         let own = ["--data-dir", &data_dir, "--node-name", &name, "--rpc-port", &port.to_string(), "--bootstrap"];
         Node::agent(&[&own[..], &["--heartbeat-ms", "2000"], more].concat(), &[("SEEDLOG_BIND_ADDR", &gossip)])
     };
@@ -82,6 +87,6 @@ fn a_node_that_gossips_with_another_cluster_is_found() {
     let _other = start(1, &["--start-join-addrs", &format!("127.0.0.1:{}", port + 1)]);
     let wanted = Found::from([found("node-1", "OTHER_CLUSTER")]);
     within(SOON, || (doctor(&["--addr", &one.rpc]) == wanted).then_some(()));
-    let status = crate::node::run(&["status", "--addr", &one.rpc], b"");
-    assert!(!status.status.success() && crate::node::text(&status.stdout).contains("belongs to another cluster"));
+    let status = run(&["status", "--addr", &one.rpc], b"");
+    assert!(!status.status.success() && text(&status.stdout).contains("belongs to another cluster"));
 }

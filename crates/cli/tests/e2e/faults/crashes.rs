@@ -1,12 +1,12 @@
 //! Kills nodes with SIGKILL.
 
-use super::cluster::NODES;
-use super::trial::trial;
+use crate::fixtures::faults::cluster::NODES;
+use crate::fixtures::faults::trial::trial;
 use std::time::Instant;
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
-fn writes_go_on_when_the_leader_is_killed_and_it_comes_back_as_a_follower() {
+fn writes_continue_when_the_leader_is_killed_and_it_comes_back_as_a_follower() {
     trial(|trial| {
         let leader = trial.cluster.leader();
         trial.cluster.kill(leader);
@@ -20,7 +20,7 @@ fn writes_go_on_when_the_leader_is_killed_and_it_comes_back_as_a_follower() {
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
-fn writes_go_on_when_a_follower_is_killed_and_it_catches_up() {
+fn writes_continue_when_a_follower_is_killed_and_it_catches_up() {
     trial(|trial| {
         let [follower, _] = trial.cluster.others(trial.cluster.leader());
         trial.cluster.kill(follower);
@@ -34,9 +34,11 @@ fn writes_go_on_when_a_follower_is_killed_and_it_catches_up() {
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
-fn when_all_are_killed_at_once_two_are_enough_to_go_on() {
+fn when_all_are_killed_at_once_two_are_enough_to_continue() {
     trial(|trial| {
-        (0..NODES).for_each(|number| trial.cluster.kill(number));
+        for number in 0..NODES {
+            trial.cluster.kill(number);
+        }
         trial.cluster.start(0);
         // The time counts from the start of the second process, which makes a majority.
         let back = Instant::now();

@@ -1,9 +1,9 @@
 //! Damages the log of a node. The node must repair it with entries from its peers.
 
-use super::cluster::{Cluster, eventually};
-use super::network::Cut;
-use super::trial::{STEADY, Shape, Trial, trial_of};
-use crate::node::must;
+use crate::fixtures::faults::cluster::{Cluster, eventually};
+use crate::fixtures::faults::network::Cut;
+use crate::fixtures::faults::trial::{STEADY, Shape, Trial, trial_of};
+use crate::fixtures::node::must;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -81,7 +81,9 @@ fn repairs(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) -> f
     trial.cluster.kill(number);
     let killed = Instant::now();
     let stores = closed(&dir).unwrap();
-    stores.iter().for_each(|store| damage(store));
+    for store in &stores {
+        damage(store);
+    }
     trial.cluster.start(number);
     trial.resumes(killed, what);
     trial.cluster.votes(number);
@@ -101,7 +103,9 @@ fn waits_to_repair(trial: &mut Trial, number: usize, what: &str) {
     let dir = trial.cluster.group_dir(number);
     eventually("some segments are closed", || closed(&dir));
     trial.cluster.kill(number);
-    closed(&dir).unwrap().iter().for_each(|store| flip(store));
+    for store in &closed(&dir).unwrap() {
+        flip(store);
+    }
     trial.cluster.cut_off(number, Cut::Both);
     trial.cluster.start(number);
     eventually("it repairs its log", || (trial.cluster.metrics(number).get("repairing") == 1.0).then_some(()));
@@ -148,8 +152,11 @@ fn repairs_the_tail(trial: &mut Trial, number: usize, damage: fn(&Path), what: &
 fn repairs_while_running(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) {
     let dir = trial.cluster.group_dir(number);
     let stores = eventually("some segments are closed", || closed(&dir));
-    let (before, served_before) = (trial.cluster.metrics(number), served(&trial.cluster, number));
-    stores.iter().for_each(|store| damage(store));
+    let before = trial.cluster.metrics(number);
+    let served_before = served(&trial.cluster, number);
+    for store in &stores {
+        damage(store);
+    }
     let scrub = || {
         let scrubbed = must(&["node", "scrub", "--output", "json", "--addr", &trial.cluster.address(number)], b"");
         serde_json::from_slice::<Value>(&scrubbed).unwrap()
@@ -160,7 +167,8 @@ fn repairs_while_running(trial: &mut Trial, number: usize, damage: fn(&Path), wh
     is_repaired(&trial.cluster, number);
     let after = trial.cluster.metrics(number);
     let rose = |name: &str| after.get(name) - before.get(name);
-    let (repaired, served) = (rose("live_repaired_entries_total"), served(&trial.cluster, number) - served_before);
+    let repaired = rose("live_repaired_entries_total");
+    let served = served(&trial.cluster, number) - served_before;
     eprintln!("{what}: {repaired} entries were repaired");
     assert_eq!(rose("live_repaired_segments_total"), 2.0, "{what}: {before:?} {after:?}");
     assert!(repaired > 0.0 && served >= repaired, "{what}: {served} served, {before:?} {after:?}");
@@ -176,7 +184,9 @@ fn waits_to_repair_while_running(trial: &mut Trial, number: usize, what: &str) {
     let dir = trial.cluster.group_dir(number);
     let stores = eventually("some segments are closed", || closed(&dir));
     trial.cluster.cut_off(number, Cut::Both);
-    stores.iter().for_each(|store| flip(store));
+    for store in &stores {
+        flip(store);
+    }
     // Without a leader there is no scrub, so read the damaged records.
     trial.cluster.read_through(number);
     eventually("the damage is reported", || {

@@ -1,7 +1,8 @@
-//! A leader's memory must not grow while a follower does not answer. `ci/bench memory` runs this test.
+//! A leader's memory must not grow while a follower does not respond. `ci/bench memory` runs this test.
 
-use super::network::Cut;
-use super::trial::{STEADY, Shape, trial_of};
+use crate::fixtures::faults::network::Cut;
+use crate::fixtures::faults::trial::{STEADY, Shape, trial_of};
+use crate::fixtures::memory::{Sample, sample};
 use std::time::{Duration, Instant};
 
 /// 2000 records of 1 KiB per second.
@@ -17,24 +18,6 @@ const GROWS_AT_MOST: f64 = 1.25;
 fn cut_off_for() -> Duration {
     let given = std::env::var("CUT_OFF_SECONDS").map(|given| given.parse().expect("a number of seconds"));
     Duration::from_secs(given.unwrap_or(600))
-}
-
-/// The memory of a process in MiB: its own memory, pages of files, and both together.
-pub struct Sample {
-    pub own: f64,
-    files: f64,
-    resident: f64,
-    /// The highest `resident` since the start.
-    pub peak: f64,
-}
-
-pub fn sample(pid: u32) -> Sample {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let mib = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
-        line.trim().trim_end_matches(" kB").parse::<f64>().unwrap() / 1024.0
-    };
-    Sample { own: mib("RssAnon:"), files: mib("RssFile:"), resident: mib("VmRSS:"), peak: mib("VmHWM:") }
 }
 
 #[test]
@@ -59,7 +42,8 @@ fn a_leaders_memory_stays_flat_while_a_follower_is_cut_off_under_load() {
             std::thread::sleep((SAMPLE_EVERY * turn).saturating_sub(cut.elapsed()));
             let leads = sample(trial.cluster.pid(leader));
             let follows = sample(trial.cluster.pid(other)).own;
-            let (at, acked) = (cut.elapsed(), trial.load.acked_count());
+            let at = cut.elapsed();
+            let acked = trial.load.acked_count();
             let rate = (acked - before) as f64 / SAMPLE_EVERY.as_secs_f64();
             let Sample { own, files, resident, .. } = leads;
             let seconds = at.as_secs();

@@ -2,21 +2,14 @@
 //! each acknowledged record once, every tail must have seen all records in order, and writes must go on soon after a
 //! majority is back. Network namespaces need root, so `ci/nightly` runs these tests.
 
-mod address;
-mod check;
-mod cluster;
+mod address_change;
 mod crashes;
 mod damage;
-mod leaders;
-mod load;
-pub mod memory;
-mod network;
-mod partitions;
+mod leader_changes;
+mod lost_disk;
+mod memory;
+mod network_partitions;
 mod pause;
-mod producers;
-mod restarts;
 mod resume;
-mod tail;
-mod trial;
+mod rolling_restart;
 mod upgrade;
-mod wipe;

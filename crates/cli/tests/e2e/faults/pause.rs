@@ -1,11 +1,11 @@
 //! Pauses a node with SIGSTOP. Afterwards the node does not know that time has passed.
 
-use super::trial::trial;
+use crate::fixtures::faults::trial::trial;
 use std::time::Instant;
 
 #[test]
 #[ignore = "makes network namespaces: ci/nightly runs it, as root"]
-fn writes_go_on_while_the_leader_stands_still_and_when_it_wakes_up_and_thinks_that_it_leads() {
+fn writes_continue_while_the_leader_stands_still_and_when_it_wakes_up_and_thinks_that_it_leads() {
     trial(|trial| {
         let leader = trial.cluster.leader();
         trial.cluster.signal(leader, "-STOP");

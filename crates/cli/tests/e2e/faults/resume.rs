@@ -1,11 +1,10 @@
 //! Three files go into three topics with `seedlog produce --resume`, while the leader and the producers are killed.
 //! `RESUME_LINES` sets the number of lines in each file.
 
-use super::cluster::{Cluster, eventually};
-use super::network::in_a_network;
-use crate::cluster::signal;
-use crate::node::{Node, must, seedlog};
-use crate::process::Process;
+use crate::fixtures::faults::cluster::{Cluster, eventually};
+use crate::fixtures::faults::network::in_a_network;
+use crate::fixtures::node::{Node, must, seedlog};
+use crate::fixtures::process::{Process, signal};
 use seedlog_client::Client;
 use std::fs;
 
@@ -53,24 +52,31 @@ fn each_topic_equals_its_file_also_in_a_mirror_and_after_a_restore() {
     let lines = std::env::var("RESUME_LINES").map_or(20_000, |given| given.parse().expect("a number of lines"));
     let scratch = tempfile::tempdir().unwrap();
     let path = |name: &str| scratch.path().join(name).to_str().unwrap().to_owned();
-    TOPICS.iter().for_each(|topic| fs::write(path(topic), content(topic, lines)).unwrap());
+    for topic in &TOPICS {
+        fs::write(path(topic), content(topic, lines)).unwrap();
+    }
     let start = |addr: &str| {
         TOPICS.map(|topic| {
             let produce = ["produce", "-t", topic, "--resume", &path(topic), "--timeout", "2m", "--addr", addr];
             Process::start(topic, &mut seedlog(&produce))
         })
     };
-    let finish =
-        |addr: &str| start(addr).iter_mut().for_each(|producer| assert!(producer.child.wait().unwrap().success()));
+    let finish = |addr: &str| {
+        for producer in &mut start(addr) {
+            assert!(producer.child.wait().unwrap().success());
+        }
+    };
     let compare = |who: &str, addr: &str| {
         for topic in TOPICS {
-            let (read, file) = (must(&["consume", "-t", topic, "--addr", addr], b""), fs::read(path(topic)).unwrap());
+            let read = must(&["consume", "-t", topic, "--addr", addr], b"");
+            let file = fs::read(path(topic)).unwrap();
             assert!(read == file, "{topic} in {who} ({} bytes) differs from its file ({})", read.len(), file.len());
         }
         eprintln!("in {who}, each topic equals its file of {lines} lines");
     };
     in_a_network(|| {
-        let (mut cluster, destination) = (Cluster::form(), Node::start(path("mirror").as_ref()));
+        let mut cluster = Cluster::form();
+        let destination = Node::start(path("mirror").as_ref());
         let addrs = cluster.addresses.lock().unwrap().join(",");
         let mirror = ["mirror", "--from", &addrs, "--addr", &destination.rpc];
         let backup = || must(&["backup", "create", &path("backup"), "--addr", &addrs], b"");
@@ -80,10 +86,14 @@ fn each_topic_equals_its_file_also_in_a_mirror_and_after_a_restore() {
             pause_after_progress(&cluster, 0, &mut producers);
             let leader = cluster.leader();
             let [follower, _] = cluster.others(leader);
-            producers.iter().for_each(|producer| signal("-CONT", &producer.child.id().to_string()));
+            for producer in &producers {
+                signal("-CONT", &producer.child.id().to_string());
+            }
             cluster.kill(leader);
             pause_after_progress(&cluster, follower, &mut producers);
-            producers.iter_mut().for_each(Process::kill);
+            for producer in &mut producers {
+                producer.kill();
+            }
             let ends = ends(&cluster, follower);
             eprintln!("killed the leader {}, and then the producers at {ends:?}", cluster.name(leader));
             assert!(ends.iter().all(|end| *end < lines as u64), "a producer was killed too late");

@@ -1,10 +1,10 @@
 //! An upgrade from the previous release, and the way back. `ci/steps/upgrade` runs this test with two programs: the
 //! previous release, and this version with a new feature level.
 
-use super::cluster::{NODES, eventually};
-use super::restarts::restart_all;
-use super::trial::{STEADY, Shape, Trial, trial_of};
-use crate::node::{members, must, run, text};
+use super::rolling_restart::restart_all;
+use crate::fixtures::faults::cluster::{NODES, eventually};
+use crate::fixtures::faults::trial::{STEADY, Shape, Trial, trial_of};
+use crate::fixtures::node::{members, must, run, text};
 use serde_json::Value;
 use std::path::Path;
 

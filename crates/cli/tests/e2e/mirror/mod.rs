@@ -1,5 +1,4 @@
 //! `seedlog mirror`: copies between clusters whose nodes are killed, and copies that it refuses.
 
-mod killed;
-mod refused;
-mod side;
+mod crashes;
+mod topics_and_conflicts;

@@ -1,9 +1,9 @@
 //! What the metrics say about certificates.
 
-use super::{Certs, Secured};
-use crate::cluster::within;
-use crate::metrics::Metrics;
-use crate::node::SOON;
+use crate::fixtures::metrics::Metrics;
+use crate::fixtures::node::SOON;
+use crate::fixtures::tls::{Certs, Secured};
+use crate::fixtures::wait::within;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const HOUR: f64 = 3600.0;

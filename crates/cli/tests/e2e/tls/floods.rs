@@ -1,12 +1,12 @@
 //! Clients that send far too much, or read nothing. Meanwhile another client works as before.
 
-use super::raw::{self, frame};
-use super::requests::{consume, grpc, http, produce};
-use super::{Certs, Secured};
-use crate::cluster::within;
-use crate::faults::memory::sample;
-use crate::metrics::Metrics;
-use crate::node::SOON;
+use crate::fixtures::memory::sample;
+use crate::fixtures::metrics::Metrics;
+use crate::fixtures::node::SOON;
+use crate::fixtures::raw_connection::{self, frame};
+use crate::fixtures::requests::{consume, grpc, http, produce};
+use crate::fixtures::tls::{Certs, Secured};
+use crate::fixtures::wait::within;
 use bytes::Bytes;
 use seedlog_api::v1::log_client::LogClient;
 use std::io::Write as _;
@@ -24,7 +24,9 @@ pub struct Bystander {
 impl Bystander {
     pub fn start(certs: &Certs, addr: &str) -> Bystander {
         let served = Arc::new(AtomicU64::new(0));
-        let (certs, addr, count) = (certs.clone(), addr.to_owned(), served.clone());
+        let certs = certs.clone();
+        let addr = addr.to_owned();
+        let count = served.clone();
         let task = tokio::spawn(async move {
             loop {
                 let mut client = LogClient::new(certs.dialer("root-client").channel(&addr).unwrap());
@@ -160,10 +162,11 @@ async fn rapid_resets_and_endless_headers_end_the_connection() {
     let header = [&[0, 1, b'x', 0x7f, 0x81, 0x7c][..], &[b'x'; 16_000]].concat();
     let endless = (0..1000).flat_map(|_| frame(CONTINUATION, 0, 1, &header));
     for flood in [resets.collect::<Vec<u8>>(), [frame(HEADERS, 0, 1, &request), endless.collect()].concat()] {
-        let flood = [raw::PREFACE, &flood].concat();
-        let with_tls = raw::until_closed(raw::with_tls(certs, "root-client", &node.rpc).await, &flood).await;
+        let flood = [raw_connection::PREFACE, &flood].concat();
+        let with_tls =
+            raw_connection::until_closed(raw_connection::with_tls(certs, "root-client", &node.rpc).await, &flood).await;
         let plain = tokio::net::TcpStream::connect(&node.http).await.unwrap();
-        let without = raw::until_closed(plain, &flood).await;
+        let without = raw_connection::until_closed(plain, &flood).await;
         for answer in [with_tls, without] {
             assert_eq!(goaway(&answer), Some(ENHANCE_YOUR_CALM), "{answer:?}");
         }

@@ -1,8 +1,8 @@
 //! A small message that would take much memory.
 
-use super::Secured;
-use super::requests::{grpc, produce};
-use crate::faults::memory::sample;
+use crate::fixtures::memory::sample;
+use crate::fixtures::requests::{grpc, produce};
+use crate::fixtures::tls::Secured;
 use bytes::Bytes;
 use prost::Message as _;
 use seedlog_api::v1::{ProduceRequest, Record};

@@ -1,9 +1,11 @@
 //! CA, certificates, gossip key and policy change under load, in the steps of an operator, and no request fails.
 
-use super::requests::{consume, produce};
-use super::{Certs, Secured};
-use crate::cluster::{Cluster, within};
-use crate::node::SOON;
+use crate::fixtures::cluster::Cluster;
+use crate::fixtures::metrics::Metrics;
+use crate::fixtures::node::SOON;
+use crate::fixtures::requests::{consume, produce};
+use crate::fixtures::tls::{Certs, Secured};
+use crate::fixtures::wait::within;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ConsumeRequest, GetServersRequest};
 use seedlog_client::Dialer;
@@ -28,7 +30,9 @@ impl Versions {
         for file in std::fs::read_dir(&self.in_use).unwrap().map(Result::unwrap) {
             std::fs::copy(file.path(), next.join(file.file_name())).unwrap();
         }
-        files.iter().for_each(|(name, bytes)| std::fs::write(next.join(name), bytes).unwrap());
+        for (name, bytes) in files {
+            std::fs::write(next.join(name), bytes).unwrap();
+        }
         self.put_in_use(&next);
     }
 
@@ -105,7 +109,8 @@ fn until_keys_changed(cluster: &Cluster, times: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_files_rotate_under_load_without_a_failed_request() {
-    let (data, scratch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let data = tempfile::tempdir().unwrap();
+    let scratch = tempfile::tempdir().unwrap();
     let versions = Versions { all: scratch.path().join("versions"), in_use: data.path().join("certs") };
     let old = Certs::init(versions.all.join("version-0"));
     let new = Certs::init(scratch.path().join("new"));
@@ -161,7 +166,7 @@ async fn all_files_rotate_under_load_without_a_failed_request() {
     let produced = load.produced.load(Ordering::Relaxed);
     assert_eq!(load.produce(&mut root).await.unwrap(), produced, "each record is in the log once");
     for number in 0..3 {
-        let metrics = crate::metrics::Metrics::of(cluster.text(number, "http_addr")).unwrap();
+        let metrics = Metrics::of(cluster.text(number, "http_addr")).unwrap();
         assert_eq!(metrics.get("dropped_datagrams_total{reason=\"foreign\"}"), 0.0, "node {number}");
     }
 }

@@ -1,0 +1,4 @@
+//! `seedlog backup`.
+
+mod create_and_restore;
+mod topics;

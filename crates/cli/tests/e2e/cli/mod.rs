@@ -1,0 +1,10 @@
+//! The commands that have no directory of their own, and the conventions that all commands share.
+
+mod admin;
+mod bench;
+mod certs;
+mod conventions;
+mod help_and_completions;
+mod k8s_hook;
+mod safety;
+mod topics;

@@ -1,0 +1,6 @@
+//! Reading records, alone and in consumer groups.
+
+mod groups;
+mod round_trip;
+mod trim_while_reading;
+mod trim_while_waiting;

@@ -1,0 +1,6 @@
+//! Writing records, and writing them exactly once.
+
+mod copy_example;
+mod producer_eviction;
+mod record_options;
+mod resume;
