@@ -1,7 +1,7 @@
 //! `GET /v1/activity`: what this node did in the last ten minutes, for charts.
 
-use super::answer;
 use super::failure::Failure;
+use super::response;
 use crate::activity::{Step, Totals};
 use crate::service::Service;
 use axum::response::Response;
@@ -14,16 +14,16 @@ const STEP: Duration = Duration::from_secs(5);
 const PRODUCE: [&str; 2] = ["Produce", "ProduceStream"];
 
 #[derive(Serialize)]
-struct Answer {
+struct ActivityJson {
     step_ms: u64,
     steps: Vec<Step>,
 }
 
 /// # Errors
-/// If the caller may do nothing with any topic.
+/// If the caller has no permission on any topic.
 pub fn activity(service: &Service) -> Result<Response, Failure> {
     service.open_status()?;
-    Ok(answer::json(&Answer { step_ms: STEP.as_millis() as u64, steps: service.activity().steps() }))
+    Ok(response::json(&ActivityJson { step_ms: STEP.as_millis() as u64, steps: service.activity().steps() }))
 }
 
 /// Adds a step every few seconds until the node stops.
@@ -47,9 +47,13 @@ fn totals(service: &Service) -> Totals {
         if acks.is_empty() {
             acks = buckets;
         } else {
-            acks.iter_mut().zip(buckets).for_each(|(sum, (_, count))| sum.1 += count);
+            for ((_, sum), (_, count)) in acks.iter_mut().zip(buckets) {
+                *sum += count;
+            }
         }
     }
-    let (produced, consumed) = (service.traffic().produced.now(), service.traffic().consumed.now());
+
+    let produced = service.traffic().produced.now();
+    let consumed = service.traffic().consumed.now();
     Totals { appended_records: service.monitor().status().appended_records, produced, consumed, acks }
 }

@@ -1,8 +1,8 @@
 //! The administration of the cluster: its members, its leader and its feature level.
 
-use super::answer;
 use super::body::{Optional, json};
 use super::failure::Failure;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
@@ -38,13 +38,13 @@ struct TransferJson {
 pub async fn remove_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let RemoveJson { id } = json(body, REMOVE)?;
     service.remove_server(RemoveServerRequest { id: id.clone() }).await?;
-    Ok(answer::json(&json!({"id": id})))
+    Ok(response::json(&json!({"id": id})))
 }
 
 pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let ReplaceJson { old_id, new_id } = json(body, REPLACE)?;
     service.replace_server(ReplaceServerRequest { old_id: old_id.clone(), new_id: new_id.clone() }).await?;
-    Ok(answer::json(&ReplaceJson { old_id, new_id }))
+    Ok(response::json(&ReplaceJson { old_id, new_id }))
 }
 
 pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response, Failure> {
@@ -53,19 +53,21 @@ pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response,
     if let Some(id) = id.as_ref().filter(|id| id.is_empty()) {
         return Err(ApiError::BadServerId { id: id.clone() }.into());
     }
-    let answer = service.transfer_leader(TransferLeaderRequest { id: id.unwrap_or_default() }).await?;
+
+    let leader = service.transfer_leader(TransferLeaderRequest { id: id.unwrap_or_default() }).await?;
     // The id is null if this node does not know the new leader yet.
-    Ok(answer::json(&json!({"id": Some(answer.id).filter(|id| !id.is_empty())})))
+    let id = if leader.id.is_empty() { None } else { Some(leader.id) };
+    Ok(response::json(&json!({"id": id})))
 }
 
 pub async fn raise_level(service: &Service) -> Result<Response, Failure> {
     let raised = service.raise_feature_level(RaiseFeatureLevelRequest {}).await?;
-    Ok(answer::json(&json!({"feature_level": raised.feature_level})))
+    Ok(response::json(&json!({"feature_level": raised.feature_level})))
 }
 
 /// Parses a body as each of the requests.
 #[cfg(any(test, fuzzing))]
-pub(super) fn understood(body: &[u8]) -> [Result<(), super::failure::BadBody>; 3] {
+pub(super) fn parse_all(body: &[u8]) -> [Result<(), super::failure::BadBody>; 3] {
     [
         json::<RemoveJson>(body, REMOVE).map(drop),
         json::<ReplaceJson>(body, REPLACE).map(drop),
@@ -76,7 +78,7 @@ pub(super) fn understood(body: &[u8]) -> [Result<(), super::failure::BadBody>; 3
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::body::tests::{edited, names_the_place};
+    use crate::http::body::tests::{edited, names_the_position};
     use proptest::prelude::*;
 
     #[test]
@@ -100,15 +102,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_are_too_strange_and_a_mistake_has_its_place(
+        fn an_error_in_any_body_has_a_position(
             body in prop_oneof![
                 proptest::collection::vec(any::<u8>(), 0..100),
                 edited(r#"{"id":"00c0ffee00c0ffee"}"#),
                 edited(r#"{"old_id":"00c0ffee00c0ffee","new_id":"0"}"#),
             ]
         ) {
-            for error in understood(&body).into_iter().filter_map(Result::err) {
-                prop_assert!(names_the_place(&error), "{error}");
+            for error in parse_all(&body).into_iter().filter_map(Result::err) {
+                prop_assert!(names_the_position(&error), "{error}");
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Request bodies: reads them within limits, parses their JSON, and says where exactly an invalid body is wrong.
 
 use super::failure::{BadBody, Failure};
-use super::whole::Whole;
+use super::integer::Integer;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::service::Service;
 use axum::body::{Body, HttpBody};
@@ -26,48 +26,54 @@ const BODY_DEADLINE: Duration = Duration::from_secs(30);
 
 pub const NO_BODY: Bytes = Bytes::new();
 
-/// Reads the whole body. A large one has a reservation of memory, which ends with the bytes. A stopping node does not
+/// Reads the whole body. A large one holds a memory reservation until its bytes are dropped. A stopping node does not
 /// wait for the rest of a body.
 pub async fn read(body: Body, headers: &HeaderMap, service: &Service) -> Result<Bytes, Failure> {
-    let announced = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-    if let Some(bytes) = announced.filter(|bytes: &u64| *bytes > MESSAGE_BYTES_MAX as u64) {
+    let content_length = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
+    if let Some(bytes) = content_length.filter(|bytes: &u64| *bytes > MESSAGE_BYTES_MAX as u64) {
         return Err(Failure::BodyTooLarge { bytes });
     }
+
     let arrived = clock::timeout(BODY_DEADLINE, async {
         seedlog_runtime::select! {
-            arrived = collect(body, announced, service) => arrived,
+            arrived = collect(body, content_length, service) => arrived,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown.into()),
         }
     });
     arrived.await.unwrap_or(Err(Failure::BodyLate { after: BODY_DEADLINE }))
 }
 
-async fn collect(body: Body, announced: Option<u64>, service: &Service) -> Result<Bytes, Failure> {
+async fn collect(body: Body, content_length: Option<u64>, service: &Service) -> Result<Bytes, Failure> {
     let mut chunks = body.into_data_stream();
-    let mut whole = Reserved { bytes: BytesMut::new(), reservation: None };
+    let mut buffer = Reserved { bytes: BytesMut::new(), reservation: None };
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(|error| Failure::BodyBroken { error: error.to_string() })?;
-        let bytes = whole.bytes.len() + chunk.len();
+        let bytes = buffer.bytes.len() + chunk.len();
         if bytes > MESSAGE_BYTES_MAX {
             return Err(Failure::BodyTooLarge { bytes: bytes as u64 });
         }
-        if bytes >= RESERVED_FROM_BYTES && whole.reservation.is_none() {
-            let length = announced.map_or(MESSAGE_BYTES_MAX, |bytes| bytes as usize);
+
+        if bytes >= RESERVED_FROM_BYTES && buffer.reservation.is_none() {
+            let length = content_length.map_or(MESSAGE_BYTES_MAX, |bytes| bytes as usize);
             match reservations().reserve(service.caller().account.clone(), length).await {
-                Ok(reservation) => whole.reservation = Some(reservation),
+                Ok(reservation) => buffer.reservation = Some(reservation),
                 Err(refused) => {
-                    drop((whole, chunk));
-                    // Most clients read the answer only after they have sent the whole request.
+                    drop((buffer, chunk));
+                    // Most clients read the response only after they have sent the whole request.
                     while let Some(Ok(_)) = chunks.next().await {}
                     return Err(ApiError::NotReady { what: refused.to_string() }.into());
                 }
             }
-            whole.bytes.reserve(length.saturating_sub(whole.bytes.len()));
+            buffer.bytes.reserve(length.saturating_sub(buffer.bytes.len()));
         }
-        whole.bytes.extend_from_slice(&chunk);
+
+        buffer.bytes.extend_from_slice(&chunk);
     }
-    whole.reservation.iter().for_each(Reservation::arrived);
-    Ok(Bytes::from_owner(whole))
+
+    if let Some(reservation) = &buffer.reservation {
+        reservation.arrived();
+    }
+    Ok(Bytes::from_owner(buffer))
 }
 
 struct Reserved {
@@ -120,9 +126,9 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Optional<T> {
     }
 }
 
-impl<N> Optional<Whole<N>> {
+impl<N> Optional<Integer<N>> {
     pub fn number(self) -> Option<N> {
-        self.0.map(|Whole(number)| number)
+        self.0.map(|Integer(number)| number)
     }
 }
 
@@ -135,8 +141,10 @@ pub fn json<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &'static str) -> R
     if body.iter().all(u8::is_ascii_whitespace) {
         return Err(BadBody::Empty { expected });
     }
+
     serde_json::from_slice(body).map(|Object(found)| found).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
+        let line = error.line();
+        let column = error.column();
         // serde_json appends the position to its message, but here it has fields of its own.
         let what = error.to_string();
         let what = what.strip_suffix(&format!(" at line {line} column {column}")).unwrap_or(&what).to_owned();
@@ -148,14 +156,14 @@ pub fn json<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &'static str) -> R
 ///
 /// # Errors
 /// What is wrong, and at which position of the string.
-pub fn decoded(text: &str, field: impl FnOnce() -> String) -> Result<Bytes, BadBody> {
+pub fn decode_base64(text: &str, field: impl FnOnce() -> String) -> Result<Bytes, BadBody> {
     STANDARD.decode(text).map(Bytes::from).map_err(|error| {
         use base64::DecodeError::{InvalidByte, InvalidLastSymbol, InvalidLength, InvalidPadding};
         let end = text.len();
         let (what, position) = match error {
             InvalidByte(position, byte) => (format!("{:?}", byte as char), position),
-            InvalidLastSymbol(position, byte) => (format!("{:?} leaves bits over", byte as char), position),
-            InvalidLength(_) => ("the string ends within a group of four".to_owned(), end),
+            InvalidLastSymbol(position, byte) => (format!("{:?} has non-zero trailing bits", byte as char), position),
+            InvalidLength(_) => ("the string has an invalid length".to_owned(), end),
             InvalidPadding => ("padding is wrong or missing".to_owned(), end),
         };
         BadBody::Base64 { field: field(), what, position }
@@ -169,10 +177,10 @@ pub mod tests {
     use proptest::sample::Index;
 
     /// A valid body in which some bytes are replaced, removed or inserted.
-    pub fn edited(sound: &'static str) -> impl Strategy<Value = Vec<u8>> {
+    pub fn edited(valid: &'static str) -> impl Strategy<Value = Vec<u8>> {
         let edits = proptest::collection::vec((any::<Index>(), 0..3_u8, any::<u8>()), 1..4);
         edits.prop_map(move |edits| {
-            let mut body = sound.as_bytes().to_vec();
+            let mut body = valid.as_bytes().to_vec();
             for (index, edit, byte) in edits {
                 let at = index.index(body.len());
                 match edit {
@@ -185,8 +193,8 @@ pub mod tests {
         })
     }
 
-    /// Whether the error names the place of the mistake, in its fields and in its message.
-    pub fn names_the_place(error: &BadBody) -> bool {
+    /// Whether the error names the position of the mistake, in its fields and in its message.
+    pub fn names_the_position(error: &BadBody) -> bool {
         let message = error.to_string();
         match error {
             BadBody::Empty { expected } => message.contains(expected),

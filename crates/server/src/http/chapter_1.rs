@@ -1,10 +1,10 @@
 //! The API of chapter 1 of the book *Distributed Services with Go*: `POST /` appends a record, and `GET /` with a body
 //! reads one. The content type does not matter.
 
-use super::answer;
-use super::body::{Object, decoded, json};
+use super::body::{Object, decode_base64, json};
 use super::failure::{BadBody, Failure};
-use super::whole::Whole;
+use super::integer::Integer;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use base64::Engine as _;
@@ -35,7 +35,7 @@ struct RecordIn {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ConsumeIn {
-    offset: Whole<u64>,
+    offset: Integer<u64>,
 }
 
 #[derive(Serialize)]
@@ -57,13 +57,13 @@ struct RecordOut {
 pub async fn produce(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let record = Some(Record { value: value(body)?, ..Record::default() });
     let produced = service.produce(ProduceRequest { record, ..ProduceRequest::default() }).await?;
-    Ok(answer::json(&Produced { offset: produced.offset }))
+    Ok(response::json(&Produced { offset: produced.offset }))
 }
 
 pub async fn consume(service: &Service, body: &[u8]) -> Result<Response, Failure> {
     let offset = offset(body)?;
     let consumed = service.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await?;
-    Ok(answer::json(&shown(&consumed.record.unwrap_or_default())))
+    Ok(response::json(&shown(&consumed.record.unwrap_or_default())))
 }
 
 fn shown(record: &Record) -> Consumed {
@@ -73,28 +73,28 @@ fn shown(record: &Record) -> Consumed {
 /// The record's value in the body of `POST /`.
 pub(super) fn value(body: &[u8]) -> Result<Bytes, BadBody> {
     let ProduceIn { record: Object(record) } = json(body, PRODUCE)?;
-    decoded(&record.value, || "record.value".to_owned())
+    decode_base64(&record.value, || "record.value".to_owned())
 }
 
 /// The offset in the body of `GET /`.
 pub(super) fn offset(body: &[u8]) -> Result<u64, BadBody> {
-    let ConsumeIn { offset: Whole(offset) } = json(body, CONSUME)?;
+    let ConsumeIn { offset: Integer(offset) } = json(body, CONSUME)?;
     Ok(offset)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::answer::tests::text;
-    use crate::http::body::tests::{edited, names_the_place};
+    use crate::http::body::tests::{edited, names_the_position};
+    use crate::http::response::tests::text;
     use proptest::prelude::*;
 
     #[tokio::test]
-    async fn answers_equal_those_of_the_books_server() {
+    async fn responses_equal_those_of_the_books_server() {
         let record = Record { value: "Let's Go #1\n".into(), offset: 7, term: 3, ..Record::default() };
-        assert_eq!(text(answer::json(&Produced { offset: 7 })).await, (200, "{\"offset\":7}\n".into()));
+        assert_eq!(text(response::json(&Produced { offset: 7 })).await, (200, "{\"offset\":7}\n".into()));
         let wanted = "{\"record\":{\"value\":\"TGV0J3MgR28gIzEK\",\"offset\":7}}\n";
-        assert_eq!(text(answer::json(&shown(&record))).await, (200, wanted.into()));
+        assert_eq!(text(response::json(&shown(&record))).await, (200, wanted.into()));
     }
 
     #[test]
@@ -137,7 +137,7 @@ mod tests {
             ),
             (produce(r#"{"record":{"value":"aG!="}}"#), "'!' at position 2"),
             (produce(r#"{"record":{"value":"aGk"}}"#), "padding is wrong or missing at position 3"),
-            (produce(r#"{"record":{"value":"aGl="}}"#), "'l' leaves bits over at position 2"),
+            (produce(r#"{"record":{"value":"aGl="}}"#), "'l' has non-zero trailing bits at position 2"),
             (produce(r#"{"record":{"value":"aGk="}} x"#), "trailing characters at line 1, column 29"),
             (consume(r#"{"offset":-1}"#), "invalid value: integer `-1`, expected u64 at line 1, column 12"),
             (consume(r#"{"offset":"1"}"#), "invalid type: string \"1\", expected u64"),
@@ -152,17 +152,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_are_too_strange(body in proptest::collection::vec(any::<u8>(), 0..200)) {
-            prop_assert!(names_the_place(&value(&body).unwrap_err()));
-            prop_assert!(names_the_place(&offset(&body).unwrap_err()));
+        fn arbitrary_bytes_are_refused(body in proptest::collection::vec(any::<u8>(), 0..200)) {
+            prop_assert!(names_the_position(&value(&body).unwrap_err()));
+            prop_assert!(names_the_position(&offset(&body).unwrap_err()));
         }
 
         #[test]
-        fn a_mistake_in_a_body_has_its_place(
+        fn an_error_in_a_body_has_a_position(
             record in edited(r#"{"record":{"value":"TGV0J3MgR28gIzEK","offset":7}}"#), at in edited(r#"{"offset":17}"#)
         ) {
             for error in [value(&record).err(), offset(&at).err()].into_iter().flatten() {
-                prop_assert!(names_the_place(&error), "{error}");
+                prop_assert!(names_the_position(&error), "{error}");
             }
         }
     }

@@ -1,8 +1,8 @@
 //! `/v1/doctor` and `/v1/log-level`: what is wrong with this node, and what it writes to its log.
 
-use super::answer;
 use super::body::json;
 use super::failure::Failure;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{DiagnoseRequest, Finding, SetLogLevelsRequest};
@@ -34,7 +34,7 @@ struct FindingJson {
 pub async fn diagnose(service: &Service) -> Result<Response, Failure> {
     let found = service.diagnose(DiagnoseRequest::default()).await?;
     let findings = found.findings.into_iter().map(finding).collect();
-    Ok(answer::json(&Diagnosis { findings, clock_ms: found.clock_ms }))
+    Ok(response::json(&Diagnosis { findings, clock_ms: found.clock_ms }))
 }
 
 fn finding(found: Finding) -> FindingJson {
@@ -47,10 +47,11 @@ pub fn log_levels(service: &Service) -> Result<Response, Failure> {
 }
 
 pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    set(service, json::<Levels>(body, LEVELS)?.levels)
+    let Levels { levels } = json(body, LEVELS)?;
+    set(service, levels)
 }
 
 fn set(service: &Service, levels: Vec<String>) -> Result<Response, Failure> {
     let filter = service.set_log_levels(SetLogLevelsRequest { levels })?.filter;
-    Ok(answer::json(&json!({"filter": filter})))
+    Ok(response::json(&json!({"filter": filter})))
 }

@@ -1,7 +1,7 @@
 //! Errors of HTTP requests: the status, and a JSON object with code, message, reason and further fields.
 
-use super::answer;
 use super::query::BadQuery;
+use super::response;
 use crate::call::{Failed, code_name};
 use crate::limits::MESSAGE_BYTES_MAX;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -35,7 +35,7 @@ pub enum Failure {
     #[error(transparent)]
     Query(#[from] BadQuery),
     #[error(
-        "the header Last-Event-ID is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/CHECKSUM, \
+        "the Last-Event-ID header is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/CHECKSUM, \
          with an offset up to {max}"
     )]
     LastEventId { given: String, max: u64 },
@@ -52,11 +52,11 @@ pub enum Failure {
     BodyBroken { error: String },
     #[error("this request takes no body: put any parameters into the query, such as {path}?name=value")]
     BodyUnasked { path: String },
-    #[error("no answer within {after:?}{}", if *writes { "; the request may or may not have been written" } else { "" })]
+    #[error("no response within {after:?}{}", if *writes { "; the request may or may not have been written" } else { "" })]
     NotAnswered { after: Duration, writes: bool },
-    #[error("there is no path {path:?}; the paths are {there_is}")]
-    NoSuchPath { path: String, there_is: String },
-    #[error("{path} does not support {method}: {}", meaning(path, allow))]
+    #[error("there is no path {path:?}; the paths are {known}")]
+    NoSuchPath { path: String, known: String },
+    #[error("{path} does not support {method}: {}", usage_hint(path, allow))]
     NoSuchMethod { method: String, path: String, allow: String },
     /// `accepted` lists the hosts that the node accepts.
     #[error("the request is for the host {given:?}; this node accepts {accepted}, and the names in http-hosts")]
@@ -74,11 +74,15 @@ pub enum Failure {
     #[error("{what}")]
     NotLive { what: String },
     /// `what` adds details to the reasons.
-    #[error("not ready: {}{}", reasons.join(", "), what.as_ref().map(|what| format!(" ({what})")).unwrap_or_default())]
+    #[error("not ready: {}{}", reasons.join(", "), in_parentheses(what.as_deref()))]
     NotReady { reasons: Vec<&'static str>, what: Option<String> },
 }
 
-fn meaning(path: &str, allow: &str) -> String {
+fn in_parentheses(details: Option<&str>) -> String {
+    details.map(|details| format!(" ({details})")).unwrap_or_default()
+}
+
+fn usage_hint(path: &str, allow: &str) -> String {
     match path {
         "/" => "POST / appends a record, GET / with a body reads one".to_owned(),
         _ => format!("use {allow}"),
@@ -161,10 +165,10 @@ impl Failure {
         (code, facts)
     }
 
-    /// The error as JSON, for the body of an answer or an event of a tail.
+    /// The error as JSON, for the body of a response or an event of a tail.
     pub fn shown(&self) -> impl Serialize {
         #[derive(Serialize)]
-        struct Answer {
+        struct Body {
             error: Error,
         }
         #[derive(Serialize)]
@@ -175,11 +179,11 @@ impl Failure {
             facts: Map<String, Value>,
         }
         let (code, facts) = self.code_and_facts();
-        Answer { error: Error { code: code_name(code), message: self.to_string(), facts } }
+        Body { error: Error { code: code_name(code), message: self.to_string(), facts } }
     }
 
     pub fn into_response(self) -> Response {
-        let mut response = answer::json_with(self.status(), &self.shown());
+        let mut response = response::json_with(self.status(), &self.shown());
         if let Failure::NoSuchMethod { allow, .. } = &self {
             let allow = HeaderValue::try_from(allow).expect("methods are plain text");
             response.headers_mut().insert(header::ALLOW, allow);
@@ -207,7 +211,7 @@ impl Failed for Failure {
 /// The reason and the error's own fields.
 fn facts_of(error: &ApiError) -> Map<String, Value> {
     let facts = error.facts().into_iter().map(|(name, fact)| match fact {
-        // Every id is a string: not all readers of JSON have numbers of 64 bits.
+        // Every id is a string: not all JSON parsers support 64-bit integers.
         Fact::Number(number) if name != "id" => (name.to_owned(), number.into()),
         text => (name.to_owned(), text.to_string().into()),
     });
@@ -217,12 +221,13 @@ fn facts_of(error: &ApiError) -> Map<String, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::answer::tests::text;
+    use crate::http::response::tests::text;
 
     #[test]
     fn the_documentation_has_each_error_with_its_code_and_its_status() {
         for error in ApiError::examples() {
-            let (reason, code) = (format!("`{}`", error.reason()), code_name(error.code()));
+            let reason = format!("`{}`", error.reason());
+            let code = code_name(error.code());
             let columns = format!("| `{code}` | {} |", Failure::Api(error).status().as_u16());
             let is_row = |line: &str| line.split_once(&columns).is_some_and(|(first, _)| first.contains(&reason));
             assert!(include_str!("../../../../docs/clients.md").lines().any(is_row), "no row has {reason} {columns}");

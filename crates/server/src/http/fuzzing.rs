@@ -11,7 +11,7 @@ use seedlog_api::v1::{ProduceRequest, Record};
 use serde_json::Value;
 
 /// Gives a query, a header and a body to every endpoint. Each must be parsed, or refused with a status, a reason and
-/// the place of the mistake.
+/// the position of the error.
 ///
 /// ```text
 /// query, newline, Last-Event-ID, newline, body
@@ -19,76 +19,80 @@ use serde_json::Value;
 pub fn http(input: &[u8]) {
     let mut parts = input.splitn(3, |byte| *byte == b'\n');
     let mut next = || parts.next().unwrap_or_default();
-    let (query, header, body) = (next(), next(), next());
+    let query = next();
+    let header = next();
+    let body = next();
+
     if let Ok(query) = std::str::from_utf8(query) {
-        queries(query);
+        check_query(query);
     }
     if let Ok(value) = HeaderValue::from_bytes(header) {
         let headers = HeaderMap::from_iter([(axum::http::HeaderName::from_static("last-event-id"), value)]);
         match events::last_event_id(&headers) {
             Ok(seen) => assert!(seen.is_none_or(|seen| seen.offset < u64::MAX && !header.starts_with(b"+"))),
-            Err(failure) => refused(failure, &[]),
+            Err(failure) => check_error(failure, &[]),
         }
     }
+
     // The whole input is also tried as a body, so that the fuzzer need not find two newlines first.
-    bodies(body);
-    bodies(input);
+    check_body(body);
+    check_body(input);
 }
 
-fn queries(query: &str) {
+fn check_query(query: &str) {
     for (path, _, endpoint) in ROUTES {
         match Query::parse(Some(query), endpoint.parameters()) {
             Ok(query) => {
                 let limits = Limits::default();
                 assert!(records::wait(&query, &limits).as_millis() <= u128::from(limits.wait_ms_max), "{path}");
                 if let Err(error) = query.values_as_text() {
-                    refused(error.into(), &[]);
+                    check_error(error.into(), &[]);
                 }
-                match records::asked(&query) {
+                match records::consume_request(&query) {
                     Ok(request) => {
                         assert!(request.max_records > 0);
                         assert_eq!(request.offset, query.text("offset").map_or(0, |text| text.parse().unwrap()));
                     }
-                    Err(error) => refused(error.into(), &[]),
+                    Err(error) => check_error(error.into(), &[]),
                 }
             }
-            Err(error) => refused(error.into(), &[]),
+            Err(error) => check_error(error.into(), &[]),
         }
     }
 }
 
-fn bodies(body: &[u8]) {
-    match records::request(body) {
-        Ok(request) => sent_back(request),
-        Err(failure) => refused(failure, body),
+fn check_body(body: &[u8]) {
+    match records::produce_request(body) {
+        Ok(request) => check_round_trip(request),
+        Err(failure) => check_error(failure, body),
     }
     match chapter_1::value(body) {
         // `/v1/topics/NAME/records` accepts every body that chapter 1 accepts.
-        Ok(value) => assert_eq!(records::request(body).unwrap().record.unwrap().value, value),
-        Err(error) => refused(error.into(), body),
+        Ok(value) => assert_eq!(records::produce_request(body).unwrap().record.unwrap().value, value),
+        Err(error) => check_error(error.into(), body),
     }
     if let Err(error) = chapter_1::offset(body) {
-        refused(error.into(), body);
+        check_error(error.into(), body);
     }
-    for error in admin::understood(body).into_iter().chain(topics::understood(body)).filter_map(Result::err) {
-        refused(error.into(), body);
+    for error in admin::parse_all(body).into_iter().chain(topics::parse_all(body)).filter_map(Result::err) {
+        check_error(error.into(), body);
     }
 }
 
 /// A client can send a consumed record back as it received it, with the value as base64 or as text.
-fn sent_back(request: ProduceRequest) {
+fn check_round_trip(request: ProduceRequest) {
     for record in request.record.into_iter().chain(request.records) {
         assert!(record.offset == 0 && record.term == 0 && record.append_time_ms == 0);
         let kept = Record { offset: 8, term: 2, append_time_ms: 77, ..record.clone() };
         for as_text in [false, true] {
             let shown = serde_json::to_string(&records::RecordOut::of(kept.clone(), as_text)).unwrap();
-            let again = records::request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
+            let again = records::produce_request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
             assert_eq!(again.record.as_ref(), Some(&record), "{shown}");
         }
     }
 }
 
-fn refused(failure: Failure, body: &[u8]) {
+fn check_error(failure: Failure, body: &[u8]) {
     if let Failure::Body(BadBody::Json { line, column, .. }) = &failure {
         let lines: Vec<_> = body.split(|byte| *byte == b'\n').collect();
         // For an empty input, serde_json reports line 1 and column 0.
@@ -117,7 +121,9 @@ mod tests {
 
     #[test]
     fn the_kept_fuzzing_inputs_still_pass() {
-        kept().iter().for_each(|input| http(input));
+        for input in &kept() {
+            http(input);
+        }
     }
 
     proptest! {

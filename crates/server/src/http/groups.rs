@@ -1,10 +1,10 @@
 //! `/v1/groups`: lists, describes and deletes consumer groups, and reads and commits their offsets.
 
-use super::answer;
 use super::body::{Object, Optional, json};
 use super::failure::{BadBody, Failure};
+use super::integer::Integer;
 use super::query::Query;
-use super::whole::Whole;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
@@ -28,9 +28,9 @@ struct CommitIn {
 struct OffsetIn {
     topic: String,
     #[serde(default)]
-    topic_id: Optional<Whole<u32>>,
-    partition: Whole<u32>,
-    offset: Whole<u64>,
+    topic_id: Optional<Integer<u32>>,
+    partition: Integer<u32>,
+    offset: Integer<u64>,
     #[serde(default)]
     metadata: String,
 }
@@ -86,15 +86,16 @@ struct OffsetOut<'a> {
 }
 
 pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure> {
-    let list = service.list_groups(ListGroupsRequest { after: query.text("after").unwrap_or("").to_owned() }).await?;
+    let after = query.text("after").unwrap_or_default().to_owned();
+    let list = service.list_groups(ListGroupsRequest { after }).await?;
     let groups: Vec<_> = list.groups.iter().map(summary).collect();
-    Ok(answer::json(&List { groups, has_more: list.has_more }))
+    Ok(response::json(&List { groups, has_more: list.has_more }))
 }
 
 pub async fn describe(service: &Service, name: &str) -> Result<Response, Failure> {
-    let described = service.describe_group(DescribeGroupRequest { group: decoded(name)? }).await?;
+    let described = service.describe_group(DescribeGroupRequest { group: decode_name(name)? }).await?;
     let group = described.group.unwrap_or_default();
-    let member = |GroupMember { id, instance_id, client_id, host }: &GroupMember| json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host });
+
     let partitions = partitions(&group.topics).map(|(topic, it)| PartitionOut {
         topic: &topic.name,
         partition: it.partition,
@@ -105,49 +106,58 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, Failure
         member_id: &it.member_id,
     });
     let members = group.members.iter().map(member).collect();
-    Ok(answer::json(&Described { summary: summary(&group), members, partitions: partitions.collect() }))
+    Ok(response::json(&Described { summary: summary(&group), members, partitions: partitions.collect() }))
 }
 
 pub async fn delete(service: &Service, name: &str) -> Result<Response, Failure> {
-    service.delete_group(DeleteGroupRequest { group: decoded(name)?, topic: None }).await?;
-    Ok(answer::json(&json!({})))
+    service.delete_group(DeleteGroupRequest { group: decode_name(name)?, topic: None }).await?;
+    Ok(response::json(&json!({})))
 }
 
-/// The answer is a valid body for [`commit`].
+/// The response is a valid body for [`commit`].
 pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Response, Failure> {
-    let request =
-        GetOffsetsRequest { group: decoded(name)?, topic: query.text("topic").map(str::to_owned), topic_id: None };
-    let found = service.get_offsets(request).await?;
+    let group = decode_name(name)?;
+    let topic = query.text("topic").map(str::to_owned);
+    let found = service.get_offsets(GetOffsetsRequest { group, topic, topic_id: None }).await?;
+
     let offsets = partitions(&found.topics).filter_map(|(topic, it)| {
-        let (partition, metadata) = (it.partition, &*it.metadata);
+        let partition = it.partition;
+        let metadata = &*it.metadata;
         Some(OffsetOut { topic: &topic.name, topic_id: topic.id, partition, offset: it.offset?, metadata })
     });
-    Ok(answer::json(&Offsets { offsets: offsets.collect() }))
+    Ok(response::json(&Offsets { offsets: offsets.collect() }))
 }
 
 pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Response, Failure> {
-    let request = CommitOffsetsRequest { group: decoded(name)?, topics: to_commit(body)?, ..Default::default() };
+    let request =
+        CommitOffsetsRequest { group: decode_name(name)?, topics: parse_offsets(body)?, ..Default::default() };
     service.commit_offsets(request).await?;
-    Ok(answer::json(&json!({})))
+    Ok(response::json(&json!({})))
 }
 
-fn to_commit(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
+fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
     let CommitIn { offsets } = json(body, COMMIT)?;
-    let of_topic = |OffsetIn { topic, topic_id, partition: Whole(partition), offset: Whole(offset), metadata }| {
-        let topic_id = topic_id.number();
-        TopicOffsets { topic, topic_id, partitions: vec![PartitionOffset { partition, offset, metadata }] }
-    };
-    Ok(offsets.into_iter().map(|Object(offset)| of_topic(offset)).collect())
+    let mut topics = Vec::with_capacity(offsets.len());
+    for Object(given) in offsets {
+        let offset = PartitionOffset { partition: given.partition.0, offset: given.offset.0, metadata: given.metadata };
+        topics.push(TopicOffsets { topic: given.topic, topic_id: given.topic_id.number(), partitions: vec![offset] });
+    }
+    Ok(topics)
 }
 
-/// The name of a group may have any character, so the path has it in percent-encoding.
-fn decoded(name: &str) -> Result<String, ApiError> {
+/// A group name may contain any character, so it is percent-encoded in the path.
+fn decode_name(name: &str) -> Result<String, ApiError> {
     let decoded = percent_encoding::percent_decode_str(name).decode_utf8();
-    decoded.map(Into::into).map_err(|_| ApiError::Malformed { what: "the name of the group is not UTF-8".to_owned() })
+    decoded.map(Into::into).map_err(|_| ApiError::Malformed { what: "the group name is not UTF-8".to_owned() })
 }
 
 fn partitions(topics: &[GroupTopic]) -> impl Iterator<Item = (&GroupTopic, &GroupPartition)> {
     topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+}
+
+fn member(member: &GroupMember) -> Value {
+    let GroupMember { id, instance_id, client_id, host } = member;
+    json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host })
 }
 
 fn summary(group: &Group) -> Summary<'_> {

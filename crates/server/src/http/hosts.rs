@@ -1,8 +1,8 @@
 //! Refuses requests that a web page of another site sends through a user's browser.
 //!
 //! Such a page can reach a node in two ways. It sends a request to the node's address: then the browser puts the
-//! address of the page into the header `Origin`. Or the name of the page's own site suddenly resolves to the node's
-//! address (DNS rebinding): then the header `Host` has this name. A page can change neither header.
+//! address of the page into the `Origin` header. Or the name of the page's own site suddenly resolves to the node's
+//! address (DNS rebinding): then the `Host` header has this name. A page can change neither header.
 
 use super::failure::Failure;
 use axum::http::request::Parts;
@@ -18,42 +18,44 @@ pub struct Hosts {
     checked_by_tls: bool,
     /// Whether only programs on this machine reach the listener.
     loopback: bool,
-    /// In lower case, without a dot at the end.
+    /// In lower case, without a trailing dot.
     names: Vec<String>,
 }
 
 impl Hosts {
     /// `names` are the names of this node, besides `localhost`.
-    pub fn new(listens: SocketAddr, names: &[String]) -> Hosts {
-        let names = names.iter().map(|name| plain(name)).collect();
-        Hosts { checked_by_tls: false, loopback: listens.ip().to_canonical().is_loopback(), names }
+    pub fn new(listen_addr: SocketAddr, names: &[String]) -> Hosts {
+        let names = names.iter().map(|name| normalize(name)).collect();
+        Hosts { checked_by_tls: false, loopback: listen_addr.ip().to_canonical().is_loopback(), names }
     }
 
     /// For a listener with TLS.
-    pub fn with_tls(listens: SocketAddr, names: &[String]) -> Hosts {
-        Hosts { checked_by_tls: true, ..Hosts::new(listens, names) }
+    pub fn with_tls(listen_addr: SocketAddr, names: &[String]) -> Hosts {
+        Hosts { checked_by_tls: true, ..Hosts::new(listen_addr, names) }
     }
 
     /// # Errors
     /// If the request names another host, or comes from a web page of another site.
     pub fn check(&self, parts: &Parts) -> Result<(), Failure> {
-        let all = |name: HeaderName| {
+        let header_values = |name: HeaderName| {
             let given = parts.headers.get_all(name).into_iter();
             given.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
+
         // HTTP/2 has the host in the URI. Every browser names the host, so a request without one comes from a program.
         let in_uri = parts.uri.authority().map(Authority::to_string);
-        let hosts: Vec<String> = all(header::HOST).chain(in_uri).filter(|host| !host.is_empty()).collect();
+        let hosts: Vec<String> = header_values(header::HOST).chain(in_uri).filter(|host| !host.is_empty()).collect();
         if let Some(given) = hosts.iter().find(|host| !self.accepts(host)) {
             return Err(Failure::ForeignHost { given: given.clone(), accepted: self.to_string() });
         }
+
         let is_own = |origin: &str| {
             // A page without an address, such as a local file, has the origin `null`.
             let Some((_, site)) = origin.split_once("://") else { return false };
             let is_named = || host_of(site).is_some_and(|host| self.names.contains(&host));
             hosts.iter().any(|host| host.eq_ignore_ascii_case(site)) || is_named()
         };
-        match all(header::ORIGIN).find(|origin| !is_own(origin)) {
+        match header_values(header::ORIGIN).find(|origin| !is_own(origin)) {
             Some(given) => Err(Failure::ForeignOrigin { given }),
             None => Ok(()),
         }
@@ -64,8 +66,9 @@ impl Hosts {
         if self.checked_by_tls {
             return true;
         }
+
         let by_address = match host.parse::<IpAddr>() {
-            // A site that moves its name to this node has a name, so an address is safe. Health checks and Prometheus
+            // DNS rebinding needs a host name, so an IP address is safe. Health checks and Prometheus
             // often use the address.
             Ok(ip) => !self.loopback || ip.to_canonical().is_loopback(),
             Err(_) => host == "localhost",
@@ -78,17 +81,20 @@ impl Hosts {
 impl fmt::Display for Hosts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.loopback { "localhost, loopback addresses" } else { "localhost, IP addresses" })?;
-        self.names.iter().try_for_each(|name| write!(f, ", {name}"))
+        for name in &self.names {
+            write!(f, ", {name}")?;
+        }
+        Ok(())
     }
 }
 
 /// The host in `host:port`, without the brackets of an IPv6 address.
 fn host_of(given: &str) -> Option<String> {
     let authority: Authority = given.parse().ok()?;
-    Some(plain(authority.host().trim_matches(['[', ']'])))
+    Some(normalize(authority.host().trim_matches(['[', ']'])))
 }
 
-fn plain(name: &str) -> String {
+fn normalize(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
@@ -101,8 +107,8 @@ mod tests {
     const LOOPBACK: &str = "127.0.0.1:8080";
     const OPEN: &str = "0.0.0.0:8080";
 
-    fn answer(listens: &str, uri: &str, headers: &[(&str, &str)]) -> Result<(), String> {
-        let hosts = Hosts::new(listens.parse().unwrap(), &["Seedlog-1".to_owned()]);
+    fn check(listen_addr: &str, uri: &str, headers: &[(&str, &str)]) -> Result<(), String> {
+        let hosts = Hosts::new(listen_addr.parse().unwrap(), &["Seedlog-1".to_owned()]);
         let request = headers.iter().fold(Request::get(uri), |request, (name, value)| request.header(*name, *value));
         hosts.check(&request.body(()).unwrap().into_parts().0).map_err(|failure| failure.to_string())
     }
@@ -111,18 +117,18 @@ mod tests {
     fn only_the_hosts_of_the_node_are_accepted() {
         let both = ["localhost", "localhost:8080", "LocalHost.:1", "127.0.0.1", "127.1.2.3:8080", "[::1]:8080"];
         for host in both.into_iter().chain(["[::ffff:127.0.0.1]", "seedlog-1:8080", "SEEDLOG-1.", ""]) {
-            assert_eq!(answer(LOOPBACK, "/", &[("host", host)]), Ok(()), "{host:?}");
-            assert_eq!(answer(OPEN, "/", &[("host", host)]), Ok(()), "{host:?}");
+            assert_eq!(check(LOOPBACK, "/", &[("host", host)]), Ok(()), "{host:?}");
+            assert_eq!(check(OPEN, "/", &[("host", host)]), Ok(()), "{host:?}");
         }
         for host in ["10.0.0.7:8080", "[fd00::7]:8080", "0.0.0.0:8080"] {
-            assert!(answer(LOOPBACK, "/", &[("host", host)]).is_err(), "{host:?}");
-            assert_eq!(answer(OPEN, "/", &[("host", host)]), Ok(()), "{host:?}");
+            assert!(check(LOOPBACK, "/", &[("host", host)]).is_err(), "{host:?}");
+            assert_eq!(check(OPEN, "/", &[("host", host)]), Ok(()), "{host:?}");
         }
         for host in
             ["evil.example", "evil.example:8080", "localhost.evil.example", "127.0.0.1.evil.example", "[::1", "a b"]
         {
-            for listens in [LOOPBACK, "[::1]:8080", OPEN] {
-                let refused = answer(listens, "/", &[("host", host)]).unwrap_err();
+            for listen_addr in [LOOPBACK, "[::1]:8080", OPEN] {
+                let refused = check(listen_addr, "/", &[("host", host)]).unwrap_err();
                 assert!(refused.contains(&format!("{host:?}")) && refused.contains("localhost, "), "{refused}");
             }
         }
@@ -130,33 +136,33 @@ mod tests {
 
     #[test]
     fn the_host_in_the_uri_counts_as_well_and_none_is_no_browser() {
-        assert_eq!(answer(LOOPBACK, "/", &[]), Ok(()));
-        assert_eq!(answer(LOOPBACK, "http://localhost:8080/", &[]), Ok(()));
-        assert!(answer(LOOPBACK, "http://evil.example/", &[]).is_err());
-        assert!(answer(LOOPBACK, "http://evil.example/", &[("host", "localhost")]).is_err());
-        assert!(answer(LOOPBACK, "/", &[("host", "localhost"), ("host", "evil.example")]).is_err());
+        assert_eq!(check(LOOPBACK, "/", &[]), Ok(()));
+        assert_eq!(check(LOOPBACK, "http://localhost:8080/", &[]), Ok(()));
+        assert!(check(LOOPBACK, "http://evil.example/", &[]).is_err());
+        assert!(check(LOOPBACK, "http://evil.example/", &[("host", "localhost")]).is_err());
+        assert!(check(LOOPBACK, "/", &[("host", "localhost"), ("host", "evil.example")]).is_err());
     }
 
     #[test]
     fn only_pages_of_the_node_itself_are_accepted() {
         let host = ("host", "localhost:8080");
         for origin in ["http://localhost:8080", "http://LOCALHOST:8080", "https://seedlog-1"] {
-            assert_eq!(answer(LOOPBACK, "/", &[host, ("origin", origin)]), Ok(()), "{origin}");
+            assert_eq!(check(LOOPBACK, "/", &[host, ("origin", origin)]), Ok(()), "{origin}");
         }
         let foreign = ["https://evil.example", "http://localhost:3000", "http://10.0.0.7", "null", "", "seedlog-1"];
         for origin in foreign {
-            for listens in [LOOPBACK, OPEN] {
-                let refused = answer(listens, "/", &[host, ("origin", origin)]).unwrap_err();
+            for listen_addr in [LOOPBACK, OPEN] {
+                let refused = check(listen_addr, "/", &[host, ("origin", origin)]).unwrap_err();
                 assert!(refused.contains(&format!("{origin:?}")), "{refused}");
             }
         }
-        assert!(answer(OPEN, "/", &[("origin", "http://10.0.0.7")]).is_err(), "without a host");
+        assert!(check(OPEN, "/", &[("origin", "http://10.0.0.7")]).is_err(), "without a host");
     }
 
     proptest! {
         #[test]
         fn any_header_is_accepted_or_refused(host in "\\PC{0,20}", origin in "\\PC{0,20}") {
-            let _ = answer(OPEN, "/", &[("host", &host), ("origin", &origin)]);
+            let _ = check(OPEN, "/", &[("host", &host), ("origin", &origin)]);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Refuses a JSON body whose parsing would take much more memory than its bytes: one with very many objects, or with a
-//! long string in a wrong place, which the parser would repeat in its error.
+//! long string in an unexpected field, which the parser would repeat in its error.
 
 use crate::limits::SMALL_REQUEST_BYTES_MAX as SMALL;
 use seedlog_api::ELEMENTS_MAX;
@@ -8,33 +8,43 @@ use seedlog_api::ELEMENTS_MAX;
 const LONG: [&[u8]; 5] = [b"value", b"value_text", b"key", b"key_text", b"name"];
 
 /// # Errors
-/// A text with the value and its limit.
+/// A message with the value and its limit.
 pub fn check(json: &[u8], has_records: bool) -> Result<(), String> {
-    match json.len() {
-        ..=SMALL => return Ok(()),
-        bytes if !has_records => return Err(format!("the body has {bytes} bytes, the limit for this path is {SMALL}")),
-        _ => {}
+    let bytes = json.len();
+    if bytes <= SMALL {
+        return Ok(());
     }
-    let (mut objects, mut at, mut field) = (0_usize, 0, &b""[..]);
+    if !has_records {
+        return Err(format!("the body has {bytes} bytes, the limit for this path is {SMALL}"));
+    }
+
+    let mut objects = 0_usize;
+    let mut at = 0;
+    let mut field: &[u8] = b"";
     while let Some(byte) = json.get(at) {
         at += 1;
-        objects += usize::from(*byte == b'{');
+        if *byte == b'{' {
+            objects += 1;
+        }
         if *byte == b'"' {
             let string = string(&json[at..]);
             let bytes = string.len();
             if bytes > SMALL && !LONG.iter().any(|long| long.eq_ignore_ascii_case(field)) {
-                return Err(format!("the string at byte {at} has {bytes} bytes, the limit in this place is {SMALL}"));
+                return Err(format!("the string at byte {at} has {bytes} bytes, the limit for this field is {SMALL}"));
             }
-            (at, field) = (at + bytes + 1, string);
+            at += bytes + 1;
+            field = string;
         } else if *byte != b':' && !byte.is_ascii_whitespace() {
             // The next string is not the value of this field.
             field = b"";
         }
     }
-    match objects.saturating_sub(1) {
-        ..=ELEMENTS_MAX => Ok(()),
-        inner => Err(format!("the request has {inner} records and headers, the limit is {ELEMENTS_MAX}")),
+
+    let elements = objects.saturating_sub(1);
+    if elements > ELEMENTS_MAX {
+        return Err(format!("the request has {elements} records and headers, the limit is {ELEMENTS_MAX}"));
     }
+    Ok(())
 }
 
 /// The bytes before the quote that ends a string.

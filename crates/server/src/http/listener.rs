@@ -1,7 +1,7 @@
 //! Accepts HTTP connections, serves them, and drains them when the node stops.
 //!
-//! This is a loop over hyper instead of axum's, which has no deadline for the head of a request and waits at a stop for
-//! requests that are half sent. The listener also speaks HTTP/2 without TLS, so that a gRPC client that uses the wrong
+//! This is a loop over hyper instead of axum's, which has no deadline for the head of a request and waits at shutdown
+//! for partly sent requests. The listener also speaks HTTP/2 without TLS, so that a gRPC client that uses the wrong
 //! port gets a helpful error.
 
 use super::hosts::Hosts;
@@ -32,10 +32,10 @@ use tokio::task::JoinSet;
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(20);
 const KEEPALIVE_MAX: Duration = Duration::from_secs(10);
 const STREAMS_PER_CONNECTION_MAX: u32 = 64;
-/// How long a stopping node keeps a connection without an open request: long enough to send the rest of an answer, but
+/// How long a stopping node keeps a connection without an open request: long enough to send the rest of a response, but
 /// not to receive the rest of a request.
 const IDLE_MAX_AT_STOP: Duration = Duration::from_millis(500);
-/// The buffers of one connection: limits the head of a request, and the answer bytes that the socket has not taken.
+/// The buffers of one connection: limits the head of a request, and the response bytes that the socket has not taken.
 const CONNECTION_BYTES_MAX: usize = 16 << 10;
 /// How many bytes of a request HTTP/2 may buffer.
 const WINDOW_BYTES: u32 = 64 << 10;
@@ -67,46 +67,61 @@ impl HttpListener {
     pub async fn serve(self, stage: watch::Receiver<Stage>, stopping: Stopping) {
         let mut connections = JoinSet::new();
         loop {
-            let accepted = seedlog_runtime::select! {
+            let (socket, connection) = seedlog_runtime::select! {
                 () = stopping.wait() => break,
                 accepted = accept(&self.listener) => accepted,
             };
             while connections.try_join_next().is_some() {}
-            connections.spawn(serve_connection(accepted, stage.clone(), self.hosts.clone(), stopping.clone()));
+            connections.spawn(serve_connection(
+                socket,
+                connection,
+                stage.clone(),
+                self.hosts.clone(),
+                stopping.clone(),
+            ));
         }
+
         drop(self.listener);
         while connections.join_next().await.is_some() {}
     }
 }
 
 async fn serve_connection(
-    (socket, connection): (TcpStream, OpenConnection),
+    socket: TcpStream,
+    connection: OpenConnection,
     stage: watch::Receiver<Stage>,
     hosts: Arc<Hosts>,
     stopping: Stopping,
 ) {
     let requests = Arc::new(Requests::default());
-    let (counted, account) = (requests.clone(), connection.account().clone());
+    let counted = requests.clone();
+    let account = connection.account().clone();
     let caller = Caller { address: socket.peer_addr().ok(), account, ..Caller::default() };
     memory::socket::limit_unread_bytes(&socket);
     let socket = Counted::new(socket, connection.account());
     let transport = socket.transport().clone();
+
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         transport.call_began();
         let call = caller.account.charge(call_bytes(&request));
         request.extensions_mut().insert(caller.clone());
         let request = request.map(|body| memory::Request::new(tonic::body::Body::new(body), transport.clone()));
-        let request = Some(request).filter(|_| !caller.account.is_closed());
-        let (stage, hosts, under_way) = (stage.borrow().clone(), hosts.clone(), UnderWay::new(counted.clone()));
+        let request = if caller.account.is_closed() { None } else { Some(request) };
+        let stage = stage.borrow().clone();
+        let hosts = hosts.clone();
+        let in_flight = InFlight::new(counted.clone());
+
         async move {
-            let closing = "the node closes this connection";
-            let handler = Box::pin(routes::answer(stage, &hosts, request.ok_or(closing)?.map(Body::new)));
-            let mut answer = call.account().while_open(handler).await.ok_or(closing)?;
-            drop(under_way);
-            memory::count_head(answer.headers_mut(), call.account());
-            Ok::<_, &str>(answer.map(|body| Answer::new(body, call, false)))
+            let closing = "the node is closing this connection";
+            let request = request.ok_or(closing)?.map(Body::new);
+            let handler = Box::pin(routes::handle(stage, &hosts, request));
+            let mut response = call.account().while_open(handler).await.ok_or(closing)?;
+            drop(in_flight);
+            memory::count_head(response.headers_mut(), call.account());
+            Ok::<_, &str>(response.map(|body| Answer::new(body, call, false)))
         }
     });
+
     let builder = builder();
     let mut served = pin!(builder.serve_connection(TokioIo::new(socket), handler));
     let in_turn = poll_fn(|context| {
@@ -117,7 +132,7 @@ async fn serve_connection(
         () = connection.account().closed() => return,
         ended = in_turn => Some(ended),
         () = stopping.wait() => None,
-        () = requests.are_late() => return connection.was_silent(),
+        () = requests.first_request_timeout() => return connection.was_silent(),
     };
     if let Some(ended) = ended {
         if let Err(error) = ended {
@@ -125,14 +140,15 @@ async fn serve_connection(
             if format!("{error:?}").contains("ENHANCE_YOUR_CALM") {
                 connection.was_flooding();
             }
-            tracing::debug!(error, "an HTTP connection broke off");
+            tracing::debug!(error, "an HTTP connection failed");
         }
         return;
     }
+
     served.as_mut().graceful_shutdown();
     while clock::timeout(IDLE_MAX_AT_STOP, served.as_mut()).await.is_err() {
-        if requests.under_way.load(Ordering::Relaxed) == 0 {
-            tracing::debug!("dropped a half-sent HTTP request, because the node stops");
+        if requests.in_flight.load(Ordering::Relaxed) == 0 {
+            tracing::debug!("dropped a half-sent HTTP request, because the node is stopping");
             return;
         }
     }
@@ -145,7 +161,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .header_read_timeout(FIRST_REQUEST_DEADLINE)
         .max_buf_size(CONNECTION_BYTES_MAX)
-        // A client that closes its side after the last request still gets the answers.
+        // A client that closes its side after the last request still gets the responses.
         .half_close(true)
         .http2()
         .timer(TokioTimer::new())
@@ -161,34 +177,34 @@ fn builder() -> auto::Builder<TokioExecutor> {
 /// The requests of one connection.
 #[derive(Default)]
 struct Requests {
-    came: AtomicUsize,
-    under_way: AtomicUsize,
+    received: AtomicUsize,
+    in_flight: AtomicUsize,
 }
 
 impl Requests {
     /// Returns if no request has arrived in time. hyper has no deadline while it does not know whether the connection
     /// speaks HTTP/2.
-    async fn are_late(&self) {
+    async fn first_request_timeout(&self) {
         clock::sleep(FIRST_REQUEST_DEADLINE).await;
-        if self.came.load(Ordering::Relaxed) > 0 {
+        if self.received.load(Ordering::Relaxed) > 0 {
             pending().await
         }
     }
 }
 
 /// Counts a request as open until it is dropped.
-struct UnderWay(Arc<Requests>);
+struct InFlight(Arc<Requests>);
 
-impl UnderWay {
-    fn new(requests: Arc<Requests>) -> UnderWay {
-        requests.came.fetch_add(1, Ordering::Relaxed);
-        requests.under_way.fetch_add(1, Ordering::Relaxed);
-        UnderWay(requests)
+impl InFlight {
+    fn new(requests: Arc<Requests>) -> InFlight {
+        requests.received.fetch_add(1, Ordering::Relaxed);
+        requests.in_flight.fetch_add(1, Ordering::Relaxed);
+        InFlight(requests)
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for InFlight {
     fn drop(&mut self) {
-        self.0.under_way.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -1,12 +1,10 @@
-//! The HTTP/JSON API: chapter 1 of the book at `/`, the calls of `log.v1` under `/v1/`, health checks, metrics, and a page
-//! for browsers.
-//! [`routes`] is the table of all paths. `proto/log/v1/openapi.json` describes them.
+//! The HTTP/JSON API: chapter 1 of the book at `/`, the calls of `log.v1` under `/v1/`, health checks, metrics, and the
+//! web UI. [`routes`] is the table of all paths. `proto/log/v1/openapi.json` describes them.
 //!
 //! The simulation does not include HTTP: every route ends at the same method of `Service` as its gRPC call.
 
 mod activity;
 mod admin;
-mod answer;
 mod body;
 mod chapter_1;
 mod diagnose;
@@ -17,19 +15,20 @@ pub mod fuzzing;
 mod groups;
 mod health;
 mod hosts;
+mod integer;
 mod large_body;
 mod listener;
 mod metrics;
 mod openapi;
-mod page;
 mod producers;
 mod query;
 mod records;
+mod response;
 mod routes;
 mod servers;
 mod tls_port;
 mod topics;
-mod whole;
+mod web_ui;
 
 pub use activity::sample as sample_activity;
 pub use listener::HttpListener;

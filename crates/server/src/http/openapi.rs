@@ -67,7 +67,7 @@ mod tests {
         }
     }
 
-    /// One failure of each kind that an operation can answer with. A new variant does not compile until it is added
+    /// One failure of each kind that an operation can return. A new variant does not compile until it is added
     /// here.
     fn failures() -> Vec<Failure> {
         let text = String::new;
@@ -94,7 +94,7 @@ mod tests {
                 Failure::BodyUnasked { .. } | Failure::NotAnswered { .. } => {}
                 Failure::ForeignHost { .. } | Failure::ForeignOrigin { .. } => {}
                 Failure::OnlyWithTls { .. } | Failure::NotLive { .. } | Failure::NotReady { .. } => {}
-                // These two answer requests that match no operation.
+                // These two are for requests that match no operation.
                 Failure::NoSuchPath { .. } | Failure::NoSuchMethod { .. } => {}
                 Failure::Api(_) => {}
             }

@@ -1,8 +1,8 @@
-//! `/v1/producers`. An id is a string in JSON, because JavaScript and jq would round a number of 63 bits.
+//! `/v1/producers`. An id is a string in JSON, because JavaScript and jq would round a 63-bit number.
 
-use super::answer;
 use super::failure::{BadBody, Failure};
 use super::query::number;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::RegisterProducerRequest;
@@ -14,7 +14,7 @@ pub const IDS: RangeInclusive<u64> = 1..=i64::MAX as u64;
 
 pub async fn register(service: &Service) -> Result<Response, Failure> {
     let registered = service.register_producer(RegisterProducerRequest {}).await?;
-    Ok(answer::json(&json!({"producer_id": registered.producer_id.to_string()})))
+    Ok(response::json(&json!({"producer_id": registered.producer_id.to_string()})))
 }
 
 /// Reads the field `producer_id` of a body.

@@ -58,7 +58,7 @@ impl Query {
         match number(given) {
             Some(number) if range.contains(&number) => Ok(Some(number)),
             _ => {
-                let expected = format!("a whole number from {} to {}", range.start(), range.end());
+                let expected = format!("an integer from {} to {}", range.start(), range.end());
                 Err(BadQuery::Value { name, given: given.to_owned(), expected })
             }
         }
@@ -91,6 +91,7 @@ impl Query {
             None if offset.is_some() => Start::Offset,
             _ => Start::Earliest,
         };
+
         if start == Start::Time && time.is_none() {
             return wrong("start_time_ms", "start=time is given without start_time_ms");
         }
@@ -103,6 +104,7 @@ impl Query {
         if start != Start::Offset && offset.is_some() {
             return wrong("offset", "offset is given with another start: leave one of them out");
         }
+
         Ok(ConsumeRequest {
             topic_id: self.topic_id()?,
             partition: self.number("partition", 0..=u32::MAX)?,
@@ -121,7 +123,10 @@ impl Query {
 
 /// Parses a number. Rust accepts a leading plus sign, JSON does not.
 pub fn number<N: FromStr>(given: &str) -> Option<N> {
-    given.parse().ok().filter(|_| !given.starts_with('+'))
+    if given.starts_with('+') {
+        return None;
+    }
+    given.parse().ok()
 }
 
 #[cfg(test)]
@@ -150,7 +155,7 @@ mod tests {
         let cases = [
             ("ofset=1", "there is no query parameter \"ofset\": this path takes offset, start,"),
             ("offset=1&offset=2", "the query parameter offset is given more than once"),
-            ("offset=-1", "offset is \"-1\", it must be a whole number from 0 to 18446744073709551615"),
+            ("offset=-1", "offset is \"-1\", it must be an integer from 0 to 18446744073709551615"),
             ("offset=18446744073709551616", "offset is \"18446744073709551616\", it must be"),
             ("offset=%2B1", "offset is \"+1\""),
             ("offset=", "offset is \"\""),

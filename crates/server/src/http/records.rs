@@ -1,10 +1,10 @@
 //! `/v1/topics/NAME/records`: produce and consume, with the same options as in gRPC.
 
-use super::body::{Object, Optional, decoded, json};
+use super::body::{Object, Optional, decode_base64, json};
 use super::failure::{BadBody, Failure};
+use super::integer::Integer;
 use super::query::{BadQuery, Query};
-use super::whole::Whole;
-use super::{answer, producers};
+use super::{producers, response};
 use crate::limits::Limits;
 use crate::read::Reader;
 use crate::service::Service;
@@ -21,7 +21,7 @@ use std::time::Duration;
 pub const PARAMETERS: &[&str] =
     &["topic_id", "partition", "offset", "start", "start_time_ms", "max_records", "max_bytes", "wait_ms", "values"];
 
-/// How many records an answer has at most if the request sets no limit.
+/// The maximum number of records in a response if the request sets no limit.
 const MAX_RECORDS: u32 = 100;
 
 const PRODUCE: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_text":"<text>"}, ..]}"#;
@@ -31,12 +31,12 @@ const PRODUCE: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_
 struct ProduceIn {
     record: Optional<Object<RecordIn>>,
     records: Optional<Vec<Object<RecordIn>>>,
-    expected_offset: Optional<Whole<u64>>,
+    expected_offset: Optional<Integer<u64>>,
     producer_id: Optional<String>,
-    sequence: Optional<Whole<u32>>,
-    producer_epoch: Optional<Whole<u32>>,
-    partition: Optional<Whole<u32>>,
-    fencing_token: Optional<Whole<u64>>,
+    sequence: Optional<Integer<u32>>,
+    producer_epoch: Optional<Integer<u32>>,
+    partition: Optional<Integer<u32>>,
+    fencing_token: Optional<Integer<u64>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -49,9 +49,9 @@ struct RecordIn {
     key_text: Optional<String>,
     /// A `Vec` with one header would keep room for four.
     headers: Box<[Object<HeaderIn>]>,
-    timestamp_ms: Optional<Whole<i64>>,
+    timestamp_ms: Optional<Integer<i64>>,
     #[serde(rename = "type")]
-    kind: Whole<u32>,
+    kind: Integer<u32>,
     /// The node sets these fields. They are ignored here, so that a client can send a consumed record back.
     #[serde(rename = "offset")]
     _offset: Option<IgnoredAny>,
@@ -93,6 +93,7 @@ struct Consumed {
 #[derive(Serialize)]
 pub struct RecordOut {
     offset: u64,
+    /// `Some(None)` becomes null, which marks a tombstone.
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -131,30 +132,43 @@ const CONTROLS_MAX: usize = 64 << 10;
 
 fn has_many_controls(record: &Record) -> bool {
     let fields = record.headers.iter().map(|header| &header.value).chain(&record.key).chain([&record.value]);
-    fields.flatten().filter(|byte| **byte < b' ' && !b"\t\n\r".contains(byte)).nth(CONTROLS_MAX).is_some()
+    let mut controls = fields.flatten().filter(|byte| **byte < b' ' && !b"\t\n\r".contains(byte));
+    controls.nth(CONTROLS_MAX).is_some()
+}
+
+/// A key or a value in JSON. At most one of the two forms is set.
+#[derive(Default)]
+struct Encoded {
+    base64: Option<String>,
+    text: Option<String>,
+}
+
+impl Encoded {
+    fn new(bytes: &[u8], as_text: bool) -> Encoded {
+        match std::str::from_utf8(bytes) {
+            Ok(text) if as_text => Encoded { base64: None, text: Some(text.to_owned()) },
+            _ => Encoded { base64: Some(STANDARD.encode(bytes)), text: None },
+        }
+    }
 }
 
 impl RecordOut {
     /// With `as_text`, bytes that are UTF-8 are shown as text instead of base64, within [`CONTROLS_MAX`].
     pub fn of(record: Record, as_text: bool) -> RecordOut {
         let as_text = as_text && !has_many_controls(&record);
-        let shown = |bytes: &Bytes| match std::str::from_utf8(bytes) {
-            Ok(text) if as_text => (None, Some(text.to_owned())),
-            _ => (Some(STANDARD.encode(bytes)), None),
-        };
-        let (value, value_text) = shown(&record.value);
-        let (key, key_text) = record.key.as_ref().map_or((None, None), shown);
-        let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
+        let value = Encoded::new(&record.value, as_text);
+        let key = record.key.map(|key| Encoded::new(&key, as_text)).unwrap_or_default();
         let header = |Header { name, value }| {
-            let (value, value_text) = shown(&value);
-            HeaderOut { name, value, value_text }
+            let value = Encoded::new(&value, as_text);
+            HeaderOut { name, value: value.base64, value_text: value.text }
         };
+
         RecordOut {
             offset: record.offset,
-            value,
-            value_text,
-            key,
-            key_text,
+            value: if record.tombstone { Some(None) } else { value.base64.map(Some) },
+            value_text: if record.tombstone { None } else { value.text },
+            key: key.base64,
+            key_text: key.text,
             headers: record.headers.into_iter().map(header).collect(),
             timestamp_ms: record.timestamp_ms,
             kind: record.r#type,
@@ -166,30 +180,33 @@ impl RecordOut {
 }
 
 pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
-    let request = ProduceRequest { topic, topic_id: query.topic_id()?, ..request(body)? };
+    let request = ProduceRequest { topic, topic_id: query.topic_id()?, ..produce_request(body)? };
     let ProduceResponse { offset, count, repeated, partition, topic_id, .. } = service.produce(request).await?;
-    Ok(answer::json(&Produced { offset, count, repeated, partition, topic_id }))
+    Ok(response::json(&Produced { offset, count, repeated, partition, topic_id }))
 }
 
 pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
     let as_text = query.values_as_text()?;
-    let request = ConsumeRequest { topic, ..asked(query)? };
+    let request = ConsumeRequest { topic, ..consume_request(query)? };
     let reader = Reader::open(service, &request).await?;
-    let (waited, topic_id) = (request.wait_ms > 0, reader.topic_id);
+    let waited = request.wait_ms > 0;
+    let topic_id = reader.topic_id;
+
     let records = match reader.consume(request).await {
         // A client that follows the partition asks again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
-            return Ok(answer::json(&Consumed { records: Vec::new(), next_offset: next, topic_id }));
+            return Ok(response::json(&Consumed { records: Vec::new(), next_offset: next, topic_id }));
         }
         consumed => consumed?.records,
     };
+
     let next_offset = records.last().map_or(0, |record| record.offset + 1);
     let records = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
-    Ok(answer::json(&Consumed { records, next_offset, topic_id }))
+    Ok(response::json(&Consumed { records, next_offset, topic_id }))
 }
 
 /// The consume request that the query describes.
-pub(super) fn asked(query: &Query) -> Result<ConsumeRequest, BadQuery> {
+pub(super) fn consume_request(query: &Query) -> Result<ConsumeRequest, BadQuery> {
     Ok(ConsumeRequest {
         max_records: query.number("max_records", 1..=u32::MAX)?.unwrap_or(MAX_RECORDS),
         max_bytes: query.number("max_bytes", 1..=u32::MAX)?.unwrap_or_default(),
@@ -198,24 +215,32 @@ pub(super) fn asked(query: &Query) -> Result<ConsumeRequest, BadQuery> {
     })
 }
 
-/// How long the request may wait for new records. The deadline of its answer is later by this time.
+/// How long the request may wait for new records. This time extends the deadline of its response.
 pub fn wait(query: &Query, limits: &Limits) -> Duration {
     let wait_ms = query.number("wait_ms", 0..=u32::MAX).ok().flatten().unwrap_or_default();
     Duration::from_millis(wait_ms.min(limits.wait_ms_max).into())
 }
 
-pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
+pub(super) fn produce_request(body: &[u8]) -> Result<ProduceRequest, Failure> {
     let parsed: ProduceIn = json(body, PRODUCE)?;
-    let (record, records) = match (parsed.record.0, parsed.records.0) {
-        (Some(_), Some(_)) => return Err(ApiError::RecordAndRecords.into()),
-        (Some(Object(one)), None) => (Some(record(one, || "record".to_owned())?), Vec::new()),
-        (None, records) => {
-            let records = records.unwrap_or_default().into_iter().enumerate();
-            let records = records.map(|(index, Object(one))| record(one, || format!("records[{index}]")));
-            (None, records.collect::<Result<_, _>>()?)
-        }
+    if parsed.record.0.is_some() && parsed.records.0.is_some() {
+        return Err(ApiError::RecordAndRecords.into());
+    }
+
+    let record = match parsed.record.0 {
+        Some(Object(given)) => Some(decode_record(given, || "record".to_owned())?),
+        None => None,
     };
+    let records = parsed
+        .records
+        .0
+        .unwrap_or_default()
+        .into_iter()
+        .enumerate()
+        .map(|(index, Object(given))| decode_record(given, || format!("records[{index}]")))
+        .collect::<Result<_, _>>()?;
     let producer_id = parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?;
+
     Ok(ProduceRequest {
         record,
         records,
@@ -230,14 +255,14 @@ pub(super) fn request(body: &[u8]) -> Result<ProduceRequest, Failure> {
 }
 
 /// The bytes of a field that is given as base64 or as text.
-fn bytes(
+fn decode_field(
     base64: Option<String>,
     text: Option<String>,
-    place: &impl Fn() -> String,
+    path: &impl Fn() -> String,
     what: &'static str,
 ) -> Result<Option<Bytes>, BadBody> {
     match (base64, text) {
-        (Some(base64), None) => decoded(&base64, || format!("{}.{what}", place())).map(Some),
+        (Some(base64), None) => decode_base64(&base64, || format!("{}.{what}", path())).map(Some),
         (None, text) => Ok(text.map(Bytes::from)),
         (Some(_), Some(_)) => {
             let what = if what == "key" {
@@ -245,27 +270,35 @@ fn bytes(
             } else {
                 "has value and value_text: set one of them"
             };
-            Err(BadBody::Field { field: place(), what })
+            Err(BadBody::Field { field: path(), what })
         }
     }
 }
 
-fn record(given: RecordIn, place: impl Fn() -> String) -> Result<Record, BadBody> {
+/// `path` returns the position of the record in the body, for errors.
+fn decode_record(given: RecordIn, path: impl Fn() -> String) -> Result<Record, BadBody> {
     let missing = |field| BadBody::Field { field, what: "has no value: set value (base64) or value_text" };
     let tombstone = given.value.0 == Some(None);
-    let value = bytes(given.value.0.map(Option::unwrap_or_default), given.value_text.0, &place, "value")?
-        .ok_or_else(|| missing(place()))?;
-    let key = bytes(given.key, given.key_text.0, &place, "key")?;
-    let headers = given.headers.into_iter().enumerate().map(|(index, Object(HeaderIn { name, value, value_text }))| {
-        let place = || format!("{}.headers[{index}]", place());
-        let value = bytes(value.0, value_text.0, &place, "value")?.ok_or_else(|| missing(place()))?;
-        Ok(Header { name, value })
-    });
+    let base64 = given.value.0.map(Option::unwrap_or_default);
+    let Some(value) = decode_field(base64, given.value_text.0, &path, "value")? else {
+        return Err(missing(path()));
+    };
+    let key = decode_field(given.key, given.key_text.0, &path, "key")?;
+
+    let mut headers = Vec::with_capacity(given.headers.len());
+    for (index, Object(header)) in given.headers.into_iter().enumerate() {
+        let path = || format!("{}.headers[{index}]", path());
+        let Some(value) = decode_field(header.value.0, header.value_text.0, &path, "value")? else {
+            return Err(missing(path()));
+        };
+        headers.push(Header { name: header.name, value });
+    }
+
     Ok(Record {
         tombstone,
         value,
         key,
-        headers: headers.collect::<Result<_, BadBody>>()?,
+        headers,
         timestamp_ms: given.timestamp_ms.number(),
         r#type: given.kind.0,
         ..Record::default()
@@ -275,29 +308,30 @@ fn record(given: RecordIn, place: impl Fn() -> String) -> Result<Record, BadBody
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::body::tests::{edited, names_the_place};
+    use crate::http::body::tests::{edited, names_the_position};
     use proptest::prelude::*;
 
-    const WHOLE: &str = r#"{"records":[{"value":"aGk=","key":"aw==","headers":[{"name":"n","value":"dg=="}],
+    const ALL_FIELDS: &str = r#"{"records":[{"value":"aGk=","key":"aw==","headers":[{"name":"n","value":"dg=="}],
         "timestamp_ms":-5,"type":7,"offset":3,"term":1,"append_time_ms":9},{"value_text":"\u00fc","key_text":"\u00e4"}],
         "expected_offset":0,"producer_id":"9223372036854775807","sequence":4,"producer_epoch":5,"partition":6,
         "fencing_token":2}"#;
 
     fn refusal(body: &str) -> String {
-        request(body.as_bytes()).unwrap_err().to_string()
+        produce_request(body.as_bytes()).unwrap_err().to_string()
     }
 
     #[test]
     fn a_record_with_very_many_control_characters_is_not_shown_as_text() {
         for (byte, in_key, is_text) in [(1, 0, true), (1, 1, false), (b'\n', 1, true)] {
-            let (value, key) = (vec![byte; CONTROLS_MAX].into(), Some(vec![byte; in_key].into()));
+            let value = vec![byte; CONTROLS_MAX].into();
+            let key = Some(vec![byte; in_key].into());
             let shown = RecordOut::of(Record { value, key, ..Record::default() }, true);
             assert_eq!((shown.value_text.is_some(), shown.value.is_none()), (is_text, is_text), "{byte}, {in_key}");
         }
     }
 
     #[test]
-    fn everything_that_a_produce_can_say_is_read() {
+    fn all_fields_of_a_produce_request_are_parsed() {
         let header = Header { name: "n".into(), value: "v".into() };
         let first = Record {
             value: "hi".into(),
@@ -318,16 +352,16 @@ mod tests {
             fencing_token: Some(2),
             ..ProduceRequest::default()
         };
-        assert_eq!(request(WHOLE.as_bytes()).unwrap(), wanted);
+        assert_eq!(produce_request(ALL_FIELDS.as_bytes()).unwrap(), wanted);
     }
 
     #[test]
     fn a_consumed_record_can_be_sent_back() {
-        let record = request(WHOLE.as_bytes()).unwrap().records.remove(0);
+        let record = produce_request(ALL_FIELDS.as_bytes()).unwrap().records.remove(0);
         let kept = Record { offset: 8, term: 2, append_time_ms: 77, partition: 3, ..record.clone() };
         for as_text in [false, true] {
             let shown = serde_json::to_string(&RecordOut::of(kept.clone(), as_text)).unwrap();
-            let again = request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
+            let again = produce_request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
             assert_eq!(again.record, Some(record.clone()), "{shown}");
         }
     }
@@ -340,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_place_of_the_mistake() {
+    fn an_error_names_the_position_of_the_mistake() {
         let cases = [
             (r#"{"records":[{"value":""},{"value":"a"}]}"#, "records[1].value is not valid base64"),
             (
@@ -371,21 +405,21 @@ mod tests {
             assert!(refusal(body).contains(wanted), "{body}: {}", refusal(body));
         }
         // The body is valid; the log refuses a request without records.
-        assert_eq!(request(b"{}").unwrap(), ProduceRequest::default());
+        assert_eq!(produce_request(b"{}").unwrap(), ProduceRequest::default());
     }
 
     proptest! {
         #[test]
-        fn no_bytes_are_too_strange(body in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let failure = request(&body).unwrap_err();
+        fn arbitrary_bytes_are_refused(body in proptest::collection::vec(any::<u8>(), 0..200)) {
+            let failure = produce_request(&body).unwrap_err();
             prop_assert!(matches!(failure, Failure::Body(BadBody::Empty { .. } | BadBody::Json { .. })), "{failure}");
         }
 
         #[test]
-        fn a_body_with_mistakes_is_refused_by_place_or_understood(body in edited(WHOLE)) {
-            match request(&body) {
+        fn a_body_with_mistakes_is_refused_by_place_or_understood(body in edited(ALL_FIELDS)) {
+            match produce_request(&body) {
                 Ok(understood) => prop_assert!(understood.record.is_none()),
-                Err(Failure::Body(error)) => prop_assert!(names_the_place(&error), "{error}"),
+                Err(Failure::Body(error)) => prop_assert!(names_the_position(&error), "{error}"),
                 Err(other) => prop_assert!(false, "{other}"),
             }
         }

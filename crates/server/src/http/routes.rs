@@ -6,8 +6,8 @@ use super::hosts::Hosts;
 use super::large_body;
 use super::query::Query;
 use super::{
-    activity, admin, answer, chapter_1, diagnose, events, groups, health, metrics, openapi, page, producers, records,
-    servers, topics,
+    activity, admin, chapter_1, diagnose, events, groups, health, metrics, openapi, producers, records, response,
+    servers, topics, web_ui,
 };
 use crate::call::{self, Call};
 use crate::endpoints::Stage;
@@ -25,7 +25,7 @@ use std::time::Duration;
 use tracing::Instrument as _;
 
 /// A request must be answered within this time after its body has arrived. Its own `wait_ms` is added.
-pub const ANSWER_DEADLINE: Duration = Duration::from_secs(30);
+pub const RESPONSE_DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoint {
@@ -151,51 +151,63 @@ impl Endpoint {
     }
 
     fn writes(self) -> bool {
-        self.takes_body() && self != Endpoint::ConsumeOne
-            || matches!(
-                self,
-                Endpoint::RaiseLevel | Endpoint::DeleteTopic | Endpoint::DeleteGroup | Endpoint::RegisterProducer
-            )
+        match self {
+            Endpoint::ConsumeOne => false,
+            Endpoint::RaiseLevel | Endpoint::DeleteTopic | Endpoint::DeleteGroup | Endpoint::RegisterProducer => true,
+            _ => self.takes_body(),
+        }
     }
 }
 
-/// HEAD gets the answer of GET without its body.
-pub async fn answer(stage: Stage, hosts: &Hosts, mut request: Request) -> Response {
+/// HEAD gets the response of GET without its body.
+pub async fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> Response {
     let is_head = request.method() == Method::HEAD;
     if is_head {
         *request.method_mut() = Method::GET;
     }
-    let mut answer = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
-    if is_head && let Some(bytes) = std::mem::take(answer.body_mut()).size_hint().exact() {
-        answer.headers_mut().insert(header::CONTENT_LENGTH, bytes.into());
+
+    let mut response = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+
+    if is_head {
+        let body = std::mem::take(response.body_mut());
+        if let Some(bytes) = body.size_hint().exact() {
+            response.headers_mut().insert(header::CONTENT_LENGTH, bytes.into());
+        }
     }
-    answer
+    response
 }
 
 async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
     let (parts, body) = request.into_parts();
     let content_type = parts.headers.get(header::CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     if content_type.starts_with(b"application/grpc") {
-        return Ok(answer::not_grpc(stage.rpc_addr()));
+        return Ok(response::not_grpc(stage.rpc_addr()));
     }
+
     hosts.check(&parts)?;
-    if page::is_for(&parts, &body) {
-        return Ok(page::page());
+    if web_ui::is_requested(&parts, &body) {
+        return Ok(web_ui::page());
     }
+
     let endpoint = find(parts.uri.path(), &parts.method)?;
-    let service = match stage {
+    let mut service = match stage {
         Stage::Serving(service) => service.called_by(parts.extensions.get()),
         Stage::Starting { reason, counters, .. } => return starting(endpoint, reason, &counters, &parts),
     };
+
     let header = |name| parts.headers.get(name)?.to_str().ok();
     let mut call = endpoint.method().map(|method| service.begin_call(method, header));
-    let service = call.iter().fold(service, Service::in_call).expecting(header(seedlog_api::CLUSTER));
-    let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
-    let answer = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;
-    if let Some(call) = call {
-        call.end(answer.as_ref().err());
+    if let Some(call) = &call {
+        service = service.in_call(call);
     }
-    answer
+    let service = service.expecting(header(seedlog_api::CLUSTER));
+
+    let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
+    let response = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;
+    if let Some(call) = call {
+        call.end(response.as_ref().err());
+    }
+    response
 }
 
 /// A stream of events takes the `call`, which ends with it.
@@ -209,25 +221,39 @@ async fn serve(
     if service.acl().is_some() && service.caller().identity.is_none() && !endpoint.is_for_monitoring() {
         return Err(Failure::OnlyWithTls { rpc_addr: service.rpc_addr().to_owned() });
     }
+
     let query = Query::parse(parts.uri.query(), endpoint.parameters())?;
-    if endpoint.takes_body() {
-        service.open_status()?;
-    }
-    let body = match endpoint.takes_body() {
-        true => body::read(body, &parts.headers, &service).await?,
-        false if body::is_empty(&body) => NO_BODY,
-        false => return Err(Failure::BodyUnasked { path: parts.uri.path().to_owned() }),
-    };
-    large_body::check(&body, matches!(endpoint, Endpoint::Produce | Endpoint::ProduceOne))
-        .map_err(|what| ApiError::Malformed { what })?;
+    let body = read_body(endpoint, &service, parts, body).await?;
+
     let wait = records::wait(&query, service.limits());
-    if !wait.is_zero() {
-        call.iter_mut().for_each(Call::waits);
+    if !wait.is_zero()
+        && let Some(call) = call
+    {
+        call.waits();
     }
-    let after = ANSWER_DEADLINE + wait;
-    clock::timeout(after, run(endpoint, service, parts, &query, body, call))
-        .await
-        .unwrap_or(Err(Failure::NotAnswered { after, writes: endpoint.writes() }))
+
+    let timeout = RESPONSE_DEADLINE + wait;
+    match clock::timeout(timeout, dispatch(endpoint, service, parts, &query, body, call)).await {
+        Ok(response) => response,
+        Err(_) => Err(Failure::NotAnswered { after: timeout, writes: endpoint.writes() }),
+    }
+}
+
+async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: Body) -> Result<Bytes, Failure> {
+    if !endpoint.takes_body() {
+        if !body::is_empty(&body) {
+            return Err(Failure::BodyUnasked { path: parts.uri.path().to_owned() });
+        }
+        return Ok(NO_BODY);
+    }
+
+    // A caller without any permission is refused before its body takes memory.
+    service.open_status()?;
+    let body = body::read(body, &parts.headers, service).await?;
+
+    let has_records = matches!(endpoint, Endpoint::Produce | Endpoint::ProduceOne);
+    large_body::check(&body, has_records).map_err(|what| ApiError::Malformed { what })?;
+    Ok(body)
 }
 
 /// Answers a request while the log is not open yet.
@@ -241,7 +267,7 @@ fn starting(endpoint: Endpoint, reason: String, counters: &RepairCounters, parts
     }
 }
 
-async fn run(
+async fn dispatch(
     endpoint: Endpoint,
     service: Service,
     parts: &Parts,
@@ -249,7 +275,7 @@ async fn run(
     body: Bytes,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
-    let (_, name, _) = split_at_name(parts.uri.path());
+    let name = split_at_name(parts.uri.path()).name;
     let topic = name.to_owned();
     match endpoint {
         Endpoint::ProduceOne => chapter_1::produce(&service, &body).await,
@@ -288,35 +314,45 @@ async fn run(
     }
 }
 
-/// The start of the path as [`ROUTES`] has it, the name of its topic or group, and the rest. Without a name, the whole
-/// path is the rest.
-fn split_at_name(path: &str) -> (&'static str, &str, &str) {
-    let split = |(prefix, start)| {
-        let rest = path.strip_prefix(prefix)?;
-        let (name, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        (!name.is_empty()).then_some((start, name, rest))
-    };
-    let starts = [("/v1/topics/", "/v1/topics/{topic}"), ("/v1/groups/", "/v1/groups/{group}")];
-    starts.into_iter().find_map(split).unwrap_or(("", "", path))
+/// A path, split at the name of its topic or group. Without a name, the whole path is in `rest`.
+struct SplitPath<'a> {
+    /// The path up to the end of the name, as [`ROUTES`] spells it.
+    pattern: &'static str,
+    name: &'a str,
+    rest: &'a str,
+}
+
+fn split_at_name(path: &str) -> SplitPath<'_> {
+    for (prefix, pattern) in [("/v1/topics/", "/v1/topics/{topic}"), ("/v1/groups/", "/v1/groups/{group}")] {
+        let Some(after_prefix) = path.strip_prefix(prefix) else { continue };
+        let name_end = after_prefix.find('/').unwrap_or(after_prefix.len());
+        let (name, rest) = after_prefix.split_at(name_end);
+        if !name.is_empty() {
+            return SplitPath { pattern, name, rest };
+        }
+    }
+    SplitPath { pattern: "", name: "", rest: path }
 }
 
 fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
-    let (start, _, rest) = split_at_name(path);
-    let here: Vec<_> = ROUTES.iter().filter(|(at, _, _)| at.strip_prefix(start) == Some(rest)).collect();
-    if here.is_empty() {
-        let mut there_is: Vec<&str> = ROUTES.iter().map(|(at, _, _)| *at).collect();
-        there_is.dedup();
-        return Err(Failure::NoSuchPath { path: path.to_owned(), there_is: there_is.join(", ") });
-    }
-    match here.iter().find(|(_, takes, _)| takes == method) {
-        Some((_, _, endpoint)) => Ok(*endpoint),
-        None => {
-            let allow =
-                here.iter().map(|(_, takes, _)| if takes == Method::GET { "GET, HEAD" } else { takes.as_str() });
-            let allow = allow.collect::<Vec<_>>().join(", ");
-            Err(Failure::NoSuchMethod { method: method.to_string(), path: path.to_owned(), allow })
+    let SplitPath { pattern, rest, .. } = split_at_name(path);
+    let mut allowed = Vec::new();
+    for (route_path, route_method, endpoint) in ROUTES {
+        if route_path.strip_prefix(pattern) != Some(rest) {
+            continue;
         }
+        if route_method == method {
+            return Ok(*endpoint);
+        }
+        allowed.push(if route_method == Method::GET { "GET, HEAD" } else { route_method.as_str() });
     }
+
+    if allowed.is_empty() {
+        let mut known: Vec<&str> = ROUTES.iter().map(|(route_path, _, _)| *route_path).collect();
+        known.dedup();
+        return Err(Failure::NoSuchPath { path: path.to_owned(), known: known.join(", ") });
+    }
+    Err(Failure::NoSuchMethod { method: method.to_string(), path: path.to_owned(), allow: allowed.join(", ") })
 }
 
 #[cfg(test)]
@@ -337,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_method_that_is_not_there_is_told_which_are() {
+    fn an_unsupported_method_gets_the_list_of_allowed_ones() {
         let allowed = |path: &str| match find(path, &Method::TRACE) {
             Err(Failure::NoSuchMethod { allow, .. }) => allow,
             other => panic!("{path}: {other:?}"),

@@ -1,7 +1,7 @@
 //! `/v1/servers`: the members of the cluster, and the other nodes that gossip knows.
 
-use super::answer;
 use super::failure::Failure;
+use super::response;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{GetServersResponse, Gossip, Liveness, Role, Server};
@@ -14,7 +14,7 @@ struct Servers {
     non_members: Vec<ServerJson>,
 }
 
-/// A node knows its own numbers only. The leader also knows the `matched_index` of each member.
+/// A node knows only its own status. The leader also knows the `matched_index` of each member.
 #[derive(Serialize)]
 struct ServerJson {
     id: String,
@@ -31,11 +31,11 @@ struct ServerJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     gossip: Option<GossipJson>,
     #[serde(flatten)]
-    own: Option<OwnNumbers>,
+    own: Option<LocalStatus>,
 }
 
 #[derive(Serialize)]
-struct OwnNumbers {
+struct LocalStatus {
     term: u64,
     kept_records: u64,
     appended_records: u64,
@@ -74,7 +74,8 @@ struct GossipJson {
 pub async fn servers(service: &Service) -> Result<Response, Failure> {
     let GetServersResponse { servers, non_members } = service.get_servers().await?;
     let servers = servers.into_iter().map(server).collect();
-    Ok(answer::json(&Servers { servers, non_members: non_members.into_iter().map(non_member).collect() }))
+    let non_members = non_members.into_iter().map(non_member).collect();
+    Ok(response::json(&Servers { servers, non_members }))
 }
 
 fn non_member(non_member: Server) -> ServerJson {
@@ -92,16 +93,17 @@ fn gossip(gossip: Gossip) -> GossipJson {
 }
 
 fn server(server: Server) -> ServerJson {
-    let answers = !server.version.is_empty();
+    let is_this_node = !server.version.is_empty();
     let role = match server.role() {
         Role::Leader => "leader",
         Role::Voter => "voter",
         Role::Learner => "learner",
-        // The node that answers does not know yet that it is a member.
-        Role::Unspecified if answers => "starting",
+        // The responding node does not know yet that it is a member.
+        Role::Unspecified if is_this_node => "starting",
         Role::Unspecified => "unknown",
     };
-    let own = answers.then_some(OwnNumbers {
+
+    let own = is_this_node.then_some(LocalStatus {
         term: server.term,
         kept_records: server.kept_records,
         appended_records: server.appended_records,
@@ -121,6 +123,7 @@ fn server(server: Server) -> ServerJson {
             advice: held.advice,
         }),
     });
+
     let gossip = server.gossip.map(gossip);
     let level = |level: u32| Some(level).filter(|level| *level > 0);
     ServerJson {

@@ -10,12 +10,17 @@ use seedlog_runtime::watch;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Answers the requests of a TLS port that are not gRPC. `names` are the names of this node, whose web pages may use it.
+/// Answers the requests of a TLS port that are not gRPC. `names` are the names of this node, whose web pages may use
+/// it.
 pub fn on_tls_port(stage: watch::Receiver<Stage>, rpc_addr: SocketAddr, names: &[String]) -> Http {
     let hosts = Arc::new(Hosts::with_tls(rpc_addr, names));
     Arc::new(move |request| {
-        let (stage, hosts) = (stage.borrow().clone(), hosts.clone());
-        let answer = async move { routes::answer(stage, &hosts, request.map(Body::new)).await };
-        answer.map(|response| response.map(tonic::body::Body::new)).boxed()
+        let stage = stage.borrow().clone();
+        let hosts = hosts.clone();
+        async move {
+            let response = routes::handle(stage, &hosts, request.map(Body::new)).await;
+            response.map(tonic::body::Body::new)
+        }
+        .boxed()
     })
 }

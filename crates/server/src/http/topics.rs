@@ -2,9 +2,9 @@
 
 use super::body::{Optional, json};
 use super::failure::{BadBody, Failure};
+use super::integer::Integer;
 use super::query::Query;
-use super::whole::Whole;
-use super::{answer, producers};
+use super::{producers, response};
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{
@@ -22,23 +22,23 @@ const TRIM: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct SettingsIn {
-    partitions: Optional<Whole<u32>>,
-    bytes_max: Optional<Whole<u64>>,
-    age_ms_max: Optional<Whole<u64>>,
-    fencing_token: Optional<Whole<u64>>,
+    partitions: Optional<Integer<u32>>,
+    bytes_max: Optional<Integer<u64>>,
+    age_ms_max: Optional<Integer<u64>>,
+    fencing_token: Optional<Integer<u64>>,
     token_required: Optional<bool>,
     mirror_of: Optional<String>,
     cleanup_policy: Optional<String>,
-    /// Null returns a setting to its default.
+    /// Null resets a setting to its default.
     configs: BTreeMap<String, Option<String>>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TrimIn {
-    first_offset: Whole<u64>,
+    first_offset: Integer<u64>,
     #[serde(default)]
-    partition: Optional<Whole<u32>>,
+    partition: Optional<Integer<u32>>,
 }
 
 #[derive(Serialize)]
@@ -102,25 +102,27 @@ pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure>
     let after = query.text("after").unwrap_or_default().to_owned();
     let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes, has_more } =
         service.list_topics(ListTopicsRequest { after }).await?;
-    let topics = topics.into_iter().map(shown).collect();
-    Ok(answer::json(&List { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
+    let topics = topics.into_iter().map(topic_json).collect();
+    Ok(response::json(&List { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
 }
 
 /// Without a body, the topic gets the default settings.
 pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, Failure> {
-    let settings = if body.is_empty() { None } else { Some(change(body)?) };
+    let settings = if body.is_empty() { None } else { Some(parse_change(body)?) };
     let created = service.create_topic(CreateTopicRequest { topic, settings }).await?;
-    Ok(answer::json(&created.topic.map(shown)))
+    Ok(response::json(&created.topic.map(topic_json)))
 }
 
 pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
-    let (topic_id, producer_id) = (query.topic_id()?, query.number("producer_id", producers::IDS)?.unwrap_or(0));
+    let topic_id = query.topic_id()?;
+    let producer_id = query.number("producer_id", producers::IDS)?.unwrap_or(0);
     let found =
         service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, for_produce: false }).await?;
+
     let positions = found.producer.iter().map(|it| PositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
     let config = |TopicConfig { name, value, has_effect, note }| ConfigOut { name, value, has_effect, note };
-    Ok(answer::json(&Description {
-        topic: shown(found.topic.unwrap_or_default()),
+    Ok(response::json(&Description {
+        topic: topic_json(found.topic.unwrap_or_default()),
         record_bytes_max: found.record_bytes_max,
         batch_bytes_max: found.batch_bytes_max,
         configs: found.configs.into_iter().map(config).collect(),
@@ -129,23 +131,25 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
 }
 
 pub async fn set(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
-    let request = SetTopicRequest { topic, topic_id: query.topic_id()?, change: Some(change(body)?) };
-    Ok(answer::json(&service.set_topic(request).await?.topic.map(shown)))
+    let request = SetTopicRequest { topic, topic_id: query.topic_id()?, change: Some(parse_change(body)?) };
+    let changed = service.set_topic(request).await?;
+    Ok(response::json(&changed.topic.map(topic_json)))
 }
 
 pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
     let deleted = service.delete_topic(DeleteTopicRequest { topic, topic_id: query.topic_id()? }).await?;
-    Ok(answer::json(&deleted.topic.map(shown)))
+    Ok(response::json(&deleted.topic.map(topic_json)))
 }
 
 pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
-    let TrimIn { first_offset: Whole(first_offset), partition } = json(body, TRIM)?;
-    let (topic_id, partition) = (query.topic_id()?, partition.number());
+    let TrimIn { first_offset: Integer(first_offset), partition } = json(body, TRIM)?;
+    let topic_id = query.topic_id()?;
+    let partition = partition.number();
     let trimmed = service.trim(TrimRequest { topic, topic_id, partition, first_offset }).await?;
-    Ok(answer::json(&json!({"first_offset": trimmed.first_offset})))
+    Ok(response::json(&json!({"first_offset": trimmed.first_offset})))
 }
 
-fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
+fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
     let given: SettingsIn = json(body, SETTINGS)?;
     Ok(TopicChange {
         partitions: given.partitions.number(),
@@ -159,7 +163,8 @@ fn change(body: &[u8]) -> Result<TopicChange, BadBody> {
     })
 }
 
-fn shown(Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy }: Topic) -> TopicOut {
+fn topic_json(topic: Topic) -> TopicOut {
+    let Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy } = topic;
     let Retention { bytes_max, age_ms_max } = retention.unwrap_or_default();
     let Fencing { token: fencing_token, required: token_required } = fencing.unwrap_or_default();
     let partitions = partitions
@@ -177,20 +182,20 @@ fn shown(Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_po
 
 /// Parses a body as each of the requests.
 #[cfg(any(test, fuzzing))]
-pub(super) fn understood(body: &[u8]) -> [Result<(), BadBody>; 2] {
-    [json::<TrimIn>(body, TRIM).map(drop), change(body).map(drop)]
+pub(super) fn parse_all(body: &[u8]) -> [Result<(), BadBody>; 2] {
+    [json::<TrimIn>(body, TRIM).map(drop), parse_change(body).map(drop)]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::body::tests::{edited, names_the_place};
+    use crate::http::body::tests::{edited, names_the_position};
     use proptest::prelude::*;
 
     #[test]
     fn a_field_that_is_missing_or_unknown_is_named() {
         let trim = |body: &str| json::<TrimIn>(body.as_bytes(), TRIM).err().unwrap().to_string();
-        let set = |body: &str| change(body.as_bytes()).unwrap_err().to_string();
+        let set = |body: &str| parse_change(body.as_bytes()).unwrap_err().to_string();
         for (error, wanted) in [
             (trim(""), "the body is empty, expected {\"first_offset\":<number>"),
             (trim("{}"), "missing field `first_offset` at line 1, column 2"),
@@ -205,14 +210,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_mistake_in_a_body_has_its_place(
+        fn an_error_in_a_body_has_a_position(
             body in prop_oneof![
                 edited(r#"{"first_offset":7,"partition":1}"#),
                 edited(r#"{"age_ms_max":2.0,"fencing_token":18446744073709551615,"token_required":true}"#),
             ]
         ) {
-            let errors: Vec<_> = understood(&body).into_iter().filter_map(Result::err).collect();
-            prop_assert!(!errors.is_empty() && errors.iter().all(names_the_place), "{errors:?}");
+            let errors: Vec<_> = parse_all(&body).into_iter().filter_map(Result::err).collect();
+            prop_assert!(!errors.is_empty() && errors.iter().all(names_the_position), "{errors:?}");
         }
     }
 }

@@ -1,22 +1,23 @@
-//! Calls of clients, and the records that they write and read.
+//! Client requests, and the records that they write and read.
 
 use super::page::Page;
 use crate::call::MethodCounts;
 use crate::service::Service;
 
 pub fn add(page: &mut Page, service: &Service) {
-    let (mut counts, mut durations) = (Vec::new(), Vec::new());
+    let mut counts = Vec::new();
+    let mut durations = Vec::new();
     for MethodCounts { method, by_code, durations: took } in service.calls().by_method() {
         counts.extend(by_code.into_iter().map(|(code, count)| ([method.into(), code.into()], count)));
         if took.count() > 0 {
             durations.push((method, took));
         }
     }
-    page.counters("requests", "Finished calls of clients", ["method", "code"], counts);
+    page.counters("requests", "Completed client requests", ["method", "code"], counts);
     let refused = service.calls().refused().into_iter().map(|(reason, count)| ([reason.into_owned()], count));
-    let help = "Failed calls of clients, by the reason in the error";
+    let help = "Failed client requests, by error reason";
     page.counters("refused_requests", help, ["reason"], refused);
-    let help = "From the arrival of a request to its answer. Tails, scrubs and reads with wait_ms are left out";
+    let help = "Time from the arrival of a request to its response. Excludes tails, scrubs and reads with wait_ms";
     page.durations_by_method("request_duration", help, durations);
 
     let traffic = service.traffic();
@@ -27,5 +28,5 @@ pub fn add(page: &mut Page, service: &Service) {
     page.counter("consumed_records", "Records that this node read for clients", records);
     page.byte_counter("consumed", "Bytes of the records that this node read for clients", bytes);
     page.counts("produce_batch_records", "Records in a produce request", traffic.batch_records.now());
-    page.counter("dropped_spans", "Spans of traces that reached no collector", service.monitor().tracer().dropped());
+    page.counter("dropped_spans", "Trace spans that did not reach a collector", service.monitor().tracer().dropped());
 }

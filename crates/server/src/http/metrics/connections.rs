@@ -13,15 +13,18 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn add(page: &mut Page) {
     page.info("build", "The version of the program", &[("version", VERSION)]);
     add_connections(page, connection_counts());
+
     page.bytes("memory_limit", "The memory that the node may use", Budget::current().bytes() as u64);
-    page.bytes("connection_memory", "Memory of the connections and calls of clients", accounts().bytes() as u64);
+    page.bytes("connection_memory", "Memory used by client connections and requests", accounts().bytes() as u64);
     page.bytes("request_memory", "Memory that is reserved for large requests", reservations().bytes() as u64);
     page.counter("memory_refusals", "Large requests that were refused for lack of memory", reservations().refused());
+
     let HandshakeCounts(counts) = handshake_counts();
     let help = "Connections that ended before their first request, because the TLS handshake failed";
     let counts = counts.into_iter().map(|(reason, count)| ([reason.to_owned()], count));
     page.counters("failed_handshakes", help, ["reason"], counts);
     add_certificates(page, certificate_state());
+
     if let Some(numbers) = process_numbers() {
         add_process(page, numbers);
     }
@@ -30,10 +33,10 @@ pub fn add(page: &mut Page) {
 fn add_connections(page: &mut Page, counts: ConnectionCounts) {
     page.gauge("open_connections", "Open connections of clients and other nodes, gRPC and HTTP", counts.open);
     page.counter("refused_connections", "Connections closed because too many were open", counts.refused);
-    page.counter("silent_connections", "Connections closed because no request came within 30 s", counts.silent);
+    page.counter("silent_connections", "Connections closed because no request arrived within 30 s", counts.silent);
     let help = "Connections closed because the client reset too many calls or sent too many headers";
     page.counter("flooding_connections", help, counts.flooding);
-    let help = "Connections closed because the client held too much memory: unfinished requests or unread answers";
+    let help = "Connections closed because the client held too much memory: unfinished requests or unread responses";
     page.counter("memory_connections", help, counts.memory);
     let help = "Failed attempts to accept a connection, for example for lack of file descriptors";
     page.counter("failed_accepts", help, counts.failed);
@@ -43,14 +46,14 @@ fn add_certificates(page: &mut Page, CertificateState { expiries, rejected }: Ce
     let expiries = expiries.into_iter().map(|(file, expiry)| ([file.to_owned()], u64::try_from(expiry).unwrap_or(0)));
     let help = "The Unix time at which the first certificate of a file expires";
     page.gauges("certificate_expiry_timestamp_seconds", help, ["certificate"], expiries);
-    let help = "How often changed certificates, keys or CAs were broken, so that the old ones stayed in use";
+    let help = "Failed reloads of certificates, keys or CAs. The previous ones stayed in use";
     page.counter("rejected_certificates", help, rejected);
 }
 
 fn add_process(page: &mut Page, numbers: ProcessNumbers) {
     page.process_cpu(numbers.cpu_seconds);
     let memory = numbers.resident_bytes as f64;
-    page.process("process_resident_memory", "Memory that the process has in RAM", Some(Unit::Bytes), memory);
+    page.process("process_resident_memory", "Resident memory of the process", Some(Unit::Bytes), memory);
     page.process("process_open_fds", "Open file descriptors", None, numbers.open_files as f64);
     page.process("process_max_fds", "The limit of open file descriptors", None, numbers.open_files_max as f64);
     page.process("process_threads", "Threads of the process", None, numbers.threads as f64);
@@ -60,8 +63,8 @@ fn add_process(page: &mut Page, numbers: ProcessNumbers) {
 
 pub fn add_access_control(page: &mut Page, acl: &Acl) {
     let seedlog_auth::Counters { refused, policies_replaced, policies_rejected } = acl.counters();
-    page.counter("refused_calls", "Calls that the access control list does not allow", refused);
-    page.counter("replaced_policies", "Changed access control lists that came into force", policies_replaced);
-    let help = "Changed access control lists that are broken, so that the old one stayed in force";
+    page.counter("refused_calls", "Requests denied by the access control list", refused);
+    page.counter("replaced_policies", "Successful reloads of the access control list", policies_replaced);
+    let help = "Failed reloads of the access control list. The previous one stayed in effect";
     page.counter("rejected_policies", help, policies_rejected);
 }

@@ -8,10 +8,14 @@ use std::time::Duration;
 /// How long a scrape waits for the file system.
 const POLL_MAX: Duration = Duration::from_secs(1);
 
-/// `None` if the disk does not answer soon.
+/// `None` if the disk does not respond in time.
 pub async fn measure(node: &Monitor) -> Option<DiskUse> {
-    // A stalled disk may not answer, and each look would wait on a thread of its own.
-    if is_stalled(node) { None } else { clock::timeout(POLL_MAX, node.disk_use()).await.ok()?.ok() }
+    // A stalled disk may not respond, and each scrape would block another thread.
+    if is_stalled(node) {
+        return None;
+    }
+    let measured = clock::timeout(POLL_MAX, node.disk_use()).await.ok()?;
+    measured.ok()
 }
 
 fn is_stalled(node: &Monitor) -> bool {
@@ -20,16 +24,18 @@ fn is_stalled(node: &Monitor) -> bool {
 
 pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     let live_bytes = node.live_bytes();
-    page.bytes("live", "The size of the records that all topics have now. An estimate after a trim", live_bytes);
+    page.bytes("live", "Size of the records retained in all topics. An estimate after a trim", live_bytes);
     let help = "On the leader: dead bytes that it cannot free by itself";
     page.bytes("held_back", help, node.held_back().map_or(0, |held| held.dead_bytes));
+
     let (relocated_bytes, extents) = node.relocated();
-    let help = "Live records that were stored again, so that old segments could go";
+    let help = "Live records that were stored again, so that old segments could be deleted";
     page.counter("relocated_bytes", help, relocated_bytes);
-    page.gauge("extents", "Stretches of relocated records. At 25,000, relocation ends", extents as u64);
+    page.gauge("extents", "Ranges of relocated records. Relocation stops at 25,000", extents as u64);
+
     let help = "Memory of open requests, and of their records that are not on the node's disk yet";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
-    page.flag("disk_stalled", "Whether the disk has not finished a write for some seconds", is_stalled(node));
+    page.flag("disk_stalled", "Whether the disk has not finished a write for several seconds", is_stalled(node));
     if let Some(disk) = disk {
         let help = "The rest of the store files: deleted records, commands, refused batches and pre-written space";
         page.bytes("dead", help, disk.bytes.saturating_sub(live_bytes));
@@ -37,13 +43,13 @@ pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     }
 
     let measures = node.measures();
-    page.gauge("writer_queue_requests", "Requests that wait for the disk writer", measures.queued());
+    page.gauge("writer_queue_requests", "Requests waiting for the disk writer", measures.queued());
     page.counts("write_batch_entries", "Entries in a write batch", measures.batch_entries.now());
-    page.durations("write_duration", "The write of a write batch, without its sync", measures.writes.now());
-    page.durations("sync_duration", "The sync of a write batch", measures.syncs.now());
-    let help = "On the leader: from the append of entries to its log until they are committed";
+    page.durations("write_duration", "Time to write a write batch, excluding its sync", measures.writes.now());
+    page.durations("sync_duration", "Time to sync a write batch", measures.syncs.now());
+    let help = "On the leader: time from appending entries to committing them";
     page.durations("commit_duration", help, measures.commits.now());
-    page.durations("apply_duration", "The application of committed entries, a group at a time", measures.applies.now());
+    page.durations("apply_duration", "Time to apply a group of committed entries", measures.applies.now());
 }
 
 fn add_disk_use(page: &mut Page, disk: DiskUse) {

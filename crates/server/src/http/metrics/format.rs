@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use prometheus_client::encoding::{prometheus_text, text};
 use seedlog_runtime::histogram::Exemplar;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -20,7 +20,7 @@ impl Page {
     pub fn response(self, headers: &HeaderMap) -> Response {
         let format = Format::preferred(headers);
         let mut text = format.encode(&self);
-        // The connection counts the length of an answer, and not its capacity.
+        // The connection counts the length of a response, and not its capacity.
         text.shrink_to_fit();
         ([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], text).into_response()
     }
@@ -31,12 +31,17 @@ impl Format {
     pub fn preferred(headers: &HeaderMap) -> Format {
         let accept = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let ranges = accept.flat_map(|value| value.split(','));
-        let (mut text, mut open_metrics, mut any) = (0.0, None, 0.0);
+
+        let mut text = 0.0;
+        let mut open_metrics = None;
+        let mut any = 0.0;
         for range in ranges {
             let mut parts = range.split(';').map(str::trim);
             let media_type = parts.next().unwrap_or_default().to_ascii_lowercase();
-            let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(Some(1.0), |q| q.parse().ok());
-            let quality: f32 = quality.unwrap_or(0.0);
+            let quality: f32 = match parts.find_map(|part| part.strip_prefix("q=")) {
+                Some(given) => given.parse().unwrap_or(0.0),
+                None => 1.0,
+            };
             match &*media_type {
                 "text/plain" => text = quality.max(text),
                 "application/openmetrics-text" => open_metrics = Some(quality.max(open_metrics.unwrap_or(0.0))),
@@ -44,6 +49,7 @@ impl Format {
                 _ => {}
             }
         }
+
         if text > open_metrics.unwrap_or(any) { Format::Text } else { Format::OpenMetrics }
     }
 
@@ -56,40 +62,47 @@ impl Format {
 
     pub fn encode(self, page: &Page) -> String {
         let mut encoded = String::new();
-        let done = match self {
-            Format::OpenMetrics => [&page.own, &page.process]
-                .into_iter()
-                .try_for_each(|registry| text::encode_registry(&mut encoded, registry))
-                .and_then(|()| text::encode_eof(&mut encoded)),
-            Format::Text => [&page.own, &page.process]
-                .into_iter()
-                .try_for_each(|registry| prometheus_text::encode(&mut encoded, registry)),
-        };
-        done.expect("a string takes all that is written to it");
+        self.write(page, &mut encoded).expect("writing to a string cannot fail");
         if self == Format::OpenMetrics && page.exemplars.values().any(|exemplars| !exemplars.is_empty()) {
             return with_exemplars(&encoded, &page.exemplars);
         }
         encoded
     }
+
+    fn write(self, page: &Page, out: &mut String) -> fmt::Result {
+        match self {
+            Format::OpenMetrics => {
+                text::encode_registry(out, &page.own)?;
+                text::encode_registry(out, &page.process)?;
+                text::encode_eof(out)
+            }
+            Format::Text => {
+                prometheus_text::encode(out, &page.own)?;
+                prometheus_text::encode(out, &page.process)
+            }
+        }
+    }
 }
 
 /// Adds the exemplars to the lines of their buckets. The library takes exemplars only from its own histograms.
 fn with_exemplars(text: &str, exemplars: &Exemplars) -> String {
-    let mut with = String::with_capacity(text.len() + 100 * exemplars.len());
-    let (mut last, mut bucket) = (None, 0);
+    let mut out = String::with_capacity(text.len() + 100 * exemplars.len());
+    let mut last = None;
+    let mut bucket = 0;
     for line in text.lines() {
-        with += line;
+        out += line;
         let series = series(line);
         bucket = if series.is_some() && series == last { bucket + 1 } else { 0 };
         last = series;
+
         let known = series.and_then(|(name, labels)| exemplars.get(&(name.to_owned(), labels.to_owned())));
         if let Some(Exemplar { trace_id, value, at_ms }) = known.and_then(|known| known.get(&bucket)) {
             let at = *at_ms as f64 / 1000.0;
-            write!(with, " # {{trace_id=\"{trace_id:032x}\"}} {value} {at}").expect("a string takes all");
+            write!(out, " # {{trace_id=\"{trace_id:032x}\"}} {value} {at}").expect("writing to a string cannot fail");
         }
-        with.push('\n');
+        out.push('\n');
     }
-    with
+    out
 }
 
 /// The name and the labels of a line such as `name_bucket{le="0.1",method="Produce"} 7`, without `le`.

@@ -5,15 +5,16 @@ use crate::groups::lag;
 use crate::service::Service;
 use std::collections::BTreeMap;
 
-/// The most series of one metric. Groups with members come first, so that forgotten groups hide no others.
+/// The maximum number of series per metric. Groups with members come first, so abandoned groups cannot displace them.
 const SERIES_MAX: usize = 500;
 
 pub fn add(page: &mut Page, service: &Service) {
     let (groups, topics) = service.monitor().groups();
-    // The port for monitoring has no TLS, and shows all groups.
+    // The monitoring port has no TLS, and shows all groups.
     let shows_all = service.caller().identity.is_none();
     let mut shown: Vec<_> = groups.iter().filter(|(name, _)| shows_all || service.may_see_group(name)).collect();
     page.gauge("groups", "Consumer groups of the cluster", shown.len() as u64);
+
     shown.sort_by_key(|(_, group)| group.generation().members.is_empty());
     shown.truncate(SERIES_MAX);
     let each = |value: fn(&seedlog_log::Generation) -> u64| {
@@ -26,15 +27,14 @@ pub fn add(page: &mut Page, service: &Service) {
     let lags = shown.iter().flat_map(|(name, group)| {
         let mut by_topic: BTreeMap<&str, u64> = BTreeMap::new();
         for (id, committed) in &group.offsets {
-            let Some((state, topic)) = topics.partition(*id).and_then(|it| Some((it, topics.get(it.topic)?))) else {
-                continue;
-            };
+            let Some(state) = topics.partition(*id) else { continue };
+            let Some(topic) = topics.get(state.topic) else { continue };
             let sum = by_topic.entry(&topic.name).or_default();
             *sum = sum.saturating_add(lag(committed, state).unwrap_or(0));
         }
         by_topic.retain(|topic, _| shows_all || service.may_see(topic));
         by_topic.into_iter().map(|(topic, lag)| ([name.to_string(), topic.to_owned()], lag))
     });
-    let help = "The records of a topic from the committed offsets of a group on";
+    let help = "Consumer lag: the records between a group's committed offsets and the end of a topic";
     page.gauges("group_lag_records", help, ["group", "topic"], lags.take(SERIES_MAX));
 }

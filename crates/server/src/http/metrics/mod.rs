@@ -1,6 +1,6 @@
-//! `GET /metrics`: the node's numbers for Prometheus.
+//! `GET /metrics`: the node's metrics for Prometheus.
 //!
-//! Each scrape builds a new [`Page`] from the node's current numbers. A number that the node does not know yet is left
+//! Each scrape builds a new [`Page`] from the node's current values. A value that the node does not know yet is left
 //! out. Counters begin at 0 when the node opens its ports.
 //!
 //! To add a metric, add a line to the file of its subject, and its name to the lists in the tests. `page.rs` has the
@@ -31,10 +31,10 @@ pub use topics::of_partitions;
 
 static BUILDING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// The metrics of a node that serves.
+/// The metrics of a node that is serving requests.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     let node = service.monitor();
-    // Nothing counts the memory of a page, so a scrape waits before it builds one.
+    // A page's memory is not accounted for, so a scrape does all its waiting before it builds the page.
     let disk = disk::measure(node).await;
     // Anyone may ask for hundreds of pages. One thread builds them, and runs other tasks before each.
     let _turn = BUILDING.lock().await;
@@ -57,14 +57,14 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     page.response(headers)
 }
 
-/// The answer to `GET /metrics` in the OpenMetrics format, as text.
+/// The response to `GET /metrics` in the OpenMetrics format, as text.
 pub async fn metrics_page(stage: &Stage) -> String {
     let headers = HeaderMap::new();
-    let answer = match stage {
+    let response = match stage {
         Stage::Serving(service) => metrics(service, &headers).await,
         Stage::Starting { counters, .. } => while_starting(counters, &headers),
     };
-    let page = axum::body::to_bytes(answer.into_body(), usize::MAX).await.expect("the body is in memory");
+    let page = axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("the body is in memory");
     String::from_utf8_lossy(&page).into_owned()
 }
 
@@ -77,4 +77,4 @@ pub fn while_starting(counters: &RepairCounters, headers: &HeaderMap) -> Respons
     page.response(headers)
 }
 
-const READY: &str = "Whether /readyz answers 200";
+const READY: &str = "Whether /readyz returns 200";

@@ -23,7 +23,7 @@ pub type Exemplars = BTreeMap<(String, String), BTreeMap<usize, Exemplar>>;
 pub struct Page {
     /// Their names begin with `seedlog_`.
     pub(super) own: Registry,
-    /// The metrics that all programs have.
+    /// The metrics of the process, which have standard names.
     pub(super) process: Registry,
     pub(super) exemplars: Exemplars,
 }
@@ -51,7 +51,7 @@ impl EncodeMetric for Samples {
                 (MetricType::Counter, Value::Number(number)) => {
                     encoder.encode_counter::<NoLabelSet, _, f64>(number, None)
                 }
-                // The library refuses larger whole numbers.
+                // The library refuses larger integers.
                 (_, Value::Count(count)) if *count >= i64::MAX as u64 => encoder.encode_gauge(&(*count as f64)),
                 (_, Value::Count(count)) => encoder.encode_gauge(count),
                 (_, Value::Number(number)) => encoder.encode_gauge(number),
@@ -152,7 +152,7 @@ impl Page {
     }
 
     pub fn process_cpu(&mut self, seconds: f64) {
-        let help = "Processor time of the process";
+        let help = "CPU time used by the process";
         let samples = one(MetricType::Counter, Value::Number(seconds));
         self.process.register_with_unit("process_cpu", help, Unit::Seconds, samples);
     }

@@ -1,4 +1,4 @@
-//! The node's place in the cluster: Raft, the other nodes, and gossip.
+//! The node's position in the cluster: Raft, the other nodes, and gossip.
 
 use super::page::Page;
 use crate::servers::{shown_cluster_id, shown_id};
@@ -7,18 +7,22 @@ use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
 
 pub fn add(page: &mut Page, service: &Service) {
-    let (node, status) = (service.monitor(), service.monitor().status());
-    let (node_id, cluster_id) = (shown_id(status.node_id), shown_cluster_id(service.cluster_id()));
+    let node = service.monitor();
+    let status = node.status();
+    let node_id = shown_id(status.node_id);
+    let cluster_id = shown_cluster_id(service.cluster_id());
     page.info("node", "The ids of this node and its cluster", &[("node_id", &node_id), ("cluster_id", &cluster_id)]);
     add_position(page, &status);
+
     let changes = node.measures().leader_changes();
-    page.counter("leader_changes", "How often this node saw another leader than before", changes);
-    let help = "Whether a majority of the voters answers, as far as this node or its leader knows";
+    page.counter("leader_changes", "Leader changes seen by this node", changes);
+    let help = "Whether a majority of the voters is reachable, as far as this node or its leader knows";
     page.flag("quorum_reachable", help, node.reaches_majority());
     if let Some(offset_ms) = node.clock_offset_ms() {
         let help = "This node's clock minus the time that the clocks of a majority of the voters have reached";
         page.seconds("clock_offset", help, offset_ms as f64 / 1000.0);
     }
+
     if status.role == Role::Leader {
         add_peers(page, &status, |node_id| node.is_reachable(node_id));
     }
@@ -29,6 +33,7 @@ fn add_position(page: &mut Page, status: &Status) {
         "Whether the node is the leader, as far as it knows: a node with a stalled disk may not know its successor";
     page.flag("is_leader", help, status.role == Role::Leader);
     page.gauge("term", "The current Raft term", status.term);
+
     let indexes = [
         ("last_index", "The index of the last entry in the node's Raft log", status.last_index),
         ("committed_index", "The index of the last entry that the node knows to be committed", status.committed_index),
@@ -40,7 +45,8 @@ fn add_position(page: &mut Page, status: &Status) {
             page.gauge(name, help, index);
         }
     }
-    page.gauge("kept_records", "Records that all topics have now", status.kept_records);
+
+    page.gauge("kept_records", "Records retained in all topics", status.kept_records);
     let help = "Records that the cluster has ever appended, as far as the node has applied";
     page.counter("appended_records", help, status.appended_records);
 }
@@ -51,14 +57,15 @@ fn add_peers(page: &mut Page, status: &Status, is_reachable: impl Fn(u64) -> boo
     let lag = |peer: &Member| end.saturating_sub(peer.matched_index.map_or(0, |matched| matched + 1));
     let lags = peers().map(|peer| ([shown_name(peer, status)], lag(peer)));
     page.gauges("peer_lag_entries", "On the leader: entries that another member lacks", ["peer"], lags);
+
     let reachable = peers().map(|peer| ([shown_name(peer, status)], is_reachable(peer.node_id).into()));
-    page.gauges("peer_reachable", "On the leader: whether another member answers", ["peer"], reachable);
+    page.gauges("peer_reachable", "On the leader: whether another member is reachable", ["peer"], reachable);
 }
 
-/// The member's name, or its id if it has no name of its own.
+/// The member's name, or its id if it has no unique name.
 fn shown_name(member: &Member, status: &Status) -> String {
-    let has_own = !member.name.is_empty() && status.members.iter().filter(|it| it.name == member.name).count() == 1;
-    if has_own { member.name.clone() } else { shown_id(member.node_id) }
+    let is_unique = status.members.iter().filter(|other| other.name == member.name).count() == 1;
+    if is_unique && !member.name.is_empty() { member.name.clone() } else { shown_id(member.node_id) }
 }
 
 /// Adds nothing if the node does not gossip.
@@ -66,8 +73,10 @@ pub fn add_gossip(page: &mut Page, view: &GossipView) {
     if view.servers.is_empty() {
         return;
     }
+
     let dropped = view.dropped.iter().map(|(reason, count)| ([(*reason).to_owned()], *count));
-    page.counters("dropped_datagrams", "Datagrams of gossip that the node dropped", ["reason"], dropped);
+    page.counters("dropped_datagrams", "Gossip datagrams that the node dropped", ["reason"], dropped);
+
     let count = |liveness: Liveness| {
         let servers = view.servers.iter().filter_map(|server| server.gossip.as_ref());
         servers.filter(|gossip| gossip.liveness() == liveness).count() as u64
@@ -78,8 +87,8 @@ pub fn add_gossip(page: &mut Page, view: &GossipView) {
         ("down", count(Liveness::Dead)),
     ];
     let members = members.map(|(state, count)| ([state.to_owned()], count));
-    let help = "Nodes that gossip knows, with this one. Those that said goodbye are left out";
+    let help = "Nodes known through gossip, including this one. Excludes nodes that left gracefully";
     page.gauges("gossip_members", help, ["state"], members);
-    let help = "How often this node or another one suspected a node because it did not answer";
+    let help = "How often this node or another one suspected a node because it did not respond";
     page.counter("gossip_suspicions", help, view.suspicions);
 }

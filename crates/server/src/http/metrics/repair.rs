@@ -7,28 +7,31 @@ use std::time::Duration;
 /// Damage that was found while the node runs, and its repair.
 pub fn add_live(page: &mut Page, node: &Monitor) {
     let LiveRepairs { segments, entries, abandoned } = node.live_repairs();
-    let help = "Damaged segments that were repaired while the node runs";
+    let help = "Damaged segments that were repaired while the node was running";
     page.counter("live_repaired_segments", help, segments);
-    let help = "Entries that peers sent for the repair of segments while the node runs";
+    let help = "Entries that peers sent to repair segments while the node was running";
     page.counter("live_repaired_entries", help, entries);
     page.counter("live_repairs_abandoned", "Repairs abandoned because no peer has the entries", abandoned);
+
     let damaged = node.damaged_since();
     let help = "Whether the log has damage that the first repair did not fix, and that peers may still fix";
     page.flag("damaged", help, damaged.is_some());
     let seconds = damaged.unwrap_or(Duration::ZERO).as_secs_f64();
     page.seconds("damaged", "How long this damage has existed. 0 without damage", seconds);
+
     let help = "Whether the end of the log is lost. The node does not vote until it has the entries again";
     page.flag("tail_lost", help, node.is_tail_lost());
     let help = "Entries that the node had acknowledged and that its disk lost without an error. A lower bound";
     page.counter("silently_lost_entries", help, node.silently_lost_entries());
 }
 
-/// The repair at the start, and the scrubs.
+/// The repair at startup, and the scrubs.
 pub fn add(page: &mut Page, counts: &RepairCounts) {
-    page.flag("repairing", "Whether the node is starting and repairs its log first", counts.is_repairing);
-    let help = "Entries that peers sent for the repair of the log at the start, used or not";
+    page.flag("repairing", "Whether the node is repairing its log at startup", counts.is_repairing);
+    let help = "Entries that peers sent to repair the log at startup, used or not";
     page.counter("repaired_entries", help, counts.repaired_entries);
     page.counter("served_entries", "Entries that the node sent to peers for their repairs", counts.served_entries);
+
     let help = "Bytes of the log that scrubs have read and found intact";
     page.byte_counter("scrubbed", help, counts.scrubbed_bytes);
     page.counter("scrub_passes", "Scrubs that reached the end of the log", counts.scrub_passes);

@@ -2,8 +2,8 @@ use super::connections::VERSION;
 use super::topics::NAMED_MAX;
 use crate::call::Method;
 use crate::endpoints::{Endpoints, Stage};
-use crate::http::answer::tests::text;
 use crate::http::hosts::Hosts;
+use crate::http::response::tests::text;
 use crate::http::routes;
 use crate::testing::{serving, serving_from};
 use axum::body::Body;
@@ -114,7 +114,7 @@ async fn scrape(stage: Stage) -> String {
 
 async fn ask(stage: Stage, request: Request, content_type: &str) -> String {
     let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
-    let response = routes::answer(stage, &hosts, request).await;
+    let response = routes::handle(stage, &hosts, request).await;
     let given = response.headers()[header::CONTENT_TYPE].to_str().unwrap().to_owned();
     assert!(given.starts_with(content_type), "{given}");
     let (status, text) = text(response).await;
@@ -162,7 +162,9 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
     let samples = text
         .lines()
         .filter(|line| line.starts_with("seedlog_") && !line.contains("build_info") && !line.contains("_limit"));
-    samples.for_each(|line| assert_eq!(line.split_once(' ').unwrap().1.parse(), Ok(0.0), "{line}"));
+    for line in samples {
+        assert_eq!(line.split_once(' ').unwrap().1.parse(), Ok(0.0), "{line}");
+    }
 }
 
 #[tokio::test]
@@ -265,7 +267,7 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
     for (method, uri, body) in
         [("POST", "/v1/topics/default/records", "{"), ("GET", "/v1/topics/default/records?offset=9", "")]
     {
-        let refused = routes::answer(Stage::Serving(service.clone()), &hosts, request(method, uri, body)).await;
+        let refused = routes::handle(Stage::Serving(service.clone()), &hosts, request(method, uri, body)).await;
         assert!(refused.status().is_client_error());
     }
     let traceparent = format!("00-{:032x}-{:016x}-01", 0xABC, 1);

@@ -7,12 +7,12 @@ use axum::response::Response;
 use seedlog_api::{ApiError, check_topic_name};
 use seedlog_log::{PartitionState, TopicInfo};
 
-/// So many topics have series of their own. They are the oldest ones, so that a new topic ends no series.
+/// The number of topics with their own series. These are the oldest topics, so a new topic never displaces a series.
 pub const NAMED_MAX: usize = 200;
 /// The label for the sum of the other topics. No topic can have this name.
 const OTHERS: &str = "(others)";
 
-/// The port for monitoring has no TLS, and shows all topics. A caller with a certificate sees those that it may use.
+/// The monitoring port has no TLS, and shows all topics. A caller with a certificate sees those that it may use.
 fn is_shown(service: &Service, topic: &TopicInfo) -> bool {
     service.caller().identity.is_none() || service.may_see(&topic.name)
 }
@@ -34,12 +34,12 @@ pub fn add(page: &mut Page, service: &Service) {
 
     page.gauges("topic_partitions", "Partitions of a topic", ["topic"], sums(&topics, |_| 1));
     let kept = sums(&topics, |it| it.next_offset - it.first_offset);
-    page.gauges("topic_kept_records", "Records that a topic has now", ["topic"], kept);
-    let help = "The size of the records that a topic has now. An estimate after a trim";
+    page.gauges("topic_kept_records", "Records retained in a topic", ["topic"], kept);
+    let help = "Size of the records retained in a topic. An estimate after a trim";
     page.gauges("topic_kept_bytes", help, ["topic"], sums(&topics, |it| it.kept_bytes));
     let help = "The sum of the next offsets of a topic's partitions";
     page.counters("topic_appended_records", help, ["topic"], sums(&topics, |it| it.next_offset));
-    let help = "The size of all records that a topic has ever got";
+    let help = "Size of all records ever appended to a topic";
     page.counters("topic_appended_bytes", help, ["topic"], sums(&topics, |it| it.appended_bytes));
     let help = "How many records the slowest tail of each partition is behind, summed for a topic";
     page.gauges("topic_tail_lag_records", help, ["topic"], sums(&topics, lag));
@@ -51,11 +51,18 @@ fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<([S
     let add = u64::saturating_add;
     let sum = |topics: &[TopicInfo]| topics.iter().flat_map(|topic| &topic.partitions).map(&value).fold(0, add);
     let (named, others) = topics.split_at(topics.len().min(NAMED_MAX));
-    let named = named.iter().map(|topic| ([topic.name.clone()], sum(std::slice::from_ref(topic))));
-    named.chain((!others.is_empty()).then(|| ([OTHERS.to_owned()], sum(others)))).collect()
+
+    let mut rows = Vec::new();
+    for topic in named {
+        rows.push(([topic.name.clone()], sum(std::slice::from_ref(topic))));
+    }
+    if !others.is_empty() {
+        rows.push(([OTHERS.to_owned()], sum(others)));
+    }
+    rows
 }
 
-/// `GET /metrics?topic=NAME`. The answer repeats no series of `/metrics`, so that Prometheus can scrape both.
+/// `GET /metrics?topic=NAME`. The response repeats no series of `/metrics`, so that Prometheus can scrape both.
 ///
 /// # Errors
 /// If this node knows no such topic, or the caller may not use it. Both errors are the same.
@@ -64,6 +71,7 @@ pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Resu
     let topics = service.monitor().state().topics;
     let topic = topics.find(name).and_then(|id| topics.info(id)).filter(|topic| is_shown(service, topic));
     let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
+
     let mut page = Page::new();
     let mut add = |metric, help, value: fn(&PartitionState) -> u64| {
         let values = topic.partitions.iter().map(value).enumerate();

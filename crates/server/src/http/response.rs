@@ -1,18 +1,18 @@
-//! JSON answers: one object and a newline, as Go's encoder writes them.
+//! JSON responses: one object and a newline, as Go's encoder writes them.
 
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 
-pub fn json(answer: &impl Serialize) -> Response {
-    json_with(StatusCode::OK, answer)
+pub fn json(value: &impl Serialize) -> Response {
+    json_with(StatusCode::OK, value)
 }
 
-pub fn json_with(status: StatusCode, answer: &impl Serialize) -> Response {
-    let mut body = serde_json::to_vec(answer).expect("strings and numbers always encode");
+pub fn json_with(status: StatusCode, value: &impl Serialize) -> Response {
+    let mut body = serde_json::to_vec(value).expect("strings and numbers always encode");
     body.push(b'\n');
-    // Only the length counts for the memory of the connection.
+    // Only the length is charged to the connection, so the buffer must not be larger.
     body.shrink_to_fit();
     (status, [(header::CONTENT_TYPE, "application/json")], Body::from(body)).into_response()
 }

@@ -1,4 +1,4 @@
-//! Whole numbers in JSON. JSON has one type for all numbers, so `7.0` and `7e0` are accepted too. Written like this, a
+//! Integers in JSON. JSON has one type for all numbers, so `7.0` and `7e0` are accepted too. Written like this, a
 //! number beyond 2^53 may have been rounded by its sender, and is refused.
 
 use serde::de::{Error, Unexpected, Visitor};
@@ -8,20 +8,20 @@ use std::fmt;
 use std::marker::PhantomData;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
-pub struct Whole<N>(pub N);
+pub struct Integer<N>(pub N);
 
 const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 
-impl<'de, N: TryFrom<i128>> Deserialize<'de> for Whole<N> {
+impl<'de, N: TryFrom<i128>> Deserialize<'de> for Integer<N> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_u64(Number(PhantomData)).map(Whole)
+        deserializer.deserialize_u64(Number(PhantomData)).map(Integer)
     }
 }
 
 struct Number<N>(PhantomData<N>);
 
 impl<N: TryFrom<i128>> Number<N> {
-    fn fitting<E: Error>(self, number: i128, given: Unexpected<'_>) -> Result<N, E> {
+    fn convert<E: Error>(self, number: i128, given: Unexpected<'_>) -> Result<N, E> {
         N::try_from(number).map_err(|_| E::invalid_value(given, &self))
     }
 }
@@ -34,18 +34,18 @@ impl<N: TryFrom<i128>> Visitor<'_> for Number<N> {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<N, E> {
-        self.fitting(number.into(), Unexpected::Unsigned(number))
+        self.convert(number.into(), Unexpected::Unsigned(number))
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<N, E> {
-        self.fitting(number.into(), Unexpected::Signed(number))
+        self.convert(number.into(), Unexpected::Signed(number))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<N, E> {
         if number.fract() != 0.0 || number.abs() > EXACT_MAX {
             return Err(E::invalid_type(Unexpected::Float(number), &self));
         }
-        self.fitting(number as i128, Unexpected::Float(number))
+        self.convert(number as i128, Unexpected::Float(number))
     }
 }
 
@@ -54,12 +54,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_whole_however_it_is_written() {
-        let read = |text: &str| serde_json::from_str::<Whole<u64>>(text).map(|Whole(number)| number);
+    fn an_integer_is_accepted_in_any_notation() {
+        let read = |text: &str| serde_json::from_str::<Integer<u64>>(text).map(|Integer(number)| number);
         for (text, wanted) in [("7", 7), ("7.0", 7), ("7e0", 7), ("-0.0", 0), ("18446744073709551615", u64::MAX)] {
             assert_eq!(read(text).unwrap(), wanted, "{text}");
         }
-        assert_eq!(serde_json::from_str::<Whole<i64>>("-3.0").unwrap(), Whole(-3));
+        assert_eq!(serde_json::from_str::<Integer<i64>>("-3.0").unwrap(), Integer(-3));
         // Each number is exact up to 2^53.
         for number in [(1 << 51) - 1, (1 << 52) - 1, (1 << 53) - 1, 1 << 53, 4_503_599_627_370_497_u64] {
             assert_eq!(read(&format!("{number}.0")).unwrap(), number);
@@ -76,7 +76,7 @@ mod tests {
         for (text, wanted) in cases {
             assert!(read(text).unwrap_err().to_string().starts_with(wanted), "{text}: {:?}", read(text));
         }
-        let too_large = serde_json::from_str::<Whole<u32>>("4294967296").unwrap_err().to_string();
+        let too_large = serde_json::from_str::<Integer<u32>>("4294967296").unwrap_err().to_string();
         assert!(too_large.starts_with("invalid value: integer `4294967296`, expected u32"), "{too_large}");
     }
 }
