@@ -77,9 +77,9 @@ service:
   address: ""
   # Also create a load balancer for each pod, so that clients outside the Kubernetes cluster reach each node.
   lb: false
-  # Who creates these services: `metacontroller` (install deploy/metacontroller first) follows each change of the number
-  # of pods; with `static`, Helm creates one for each of `replicaCount` pods.
-  lbMode: metacontroller
+  # Who creates these services. With `static`, Helm creates one for each of `replicaCount` pods, so `kubectl scale` adds
+  # none. `metacontroller` follows each change in the number of pods; install deploy/metacontroller first.
+  lbMode: static
   lbAnnotations: {}
   # The addresses that may connect, such as 192.0.2.0/24. The default is all.
   lbSourceRanges: []

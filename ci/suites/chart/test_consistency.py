@@ -33,6 +33,17 @@ def test_network_policy_admits_external_clients(case):
     assert {"ports": [{"port": "grpc"}]} in render("seedlog", case).spec("NetworkPolicy")["ingress"]
 
 
+@pytest.mark.parametrize(("creator", "services_from_helm"), [("Helm", 3), ("Metacontroller", 0)])
+def test_load_balancers_have_one_creator(creator, services_from_helm):
+    """The case for Helm does not set lbMode: by default, the chart needs no controller."""
+    rendered = render("seedlog", f"a service per pod from {creator}")
+    types = [service["spec"].get("type") for service in rendered.of_kind("Service")]
+    [stateful_set] = rendered.of_kind("StatefulSet")
+
+    assert types.count("LoadBalancer") == services_from_helm
+    assert ("annotations" in stateful_set["metadata"]) == (creator == "Metacontroller")
+
+
 def test_alerts_equal_those_of_deploy_observability():
     assert render("seedlog", "monitoring").spec("PrometheusRule") == yaml.safe_load(RULES)
 

@@ -16,11 +16,10 @@ seedlog:
       tls: { issuerRef: { name: my-ca, kind: ClusterIssuer, group: cert-manager.io } }
       gossip: { existingSecret: my-gossip-key }
     encrypted gossip without TLS: { gossip: { existingSecret: my-gossip-key } }
-    a service per pod from Metacontroller: { service: { lb: true } }
+    a service per pod from Metacontroller: { service: { lb: true, lbMode: metacontroller } }
     a service per pod from Helm: &outside
       service:
         lb: true
-        lbMode: static
         lbDomain: log.example.org
         lbAnnotations: { example.org/kind: internal }
         lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
