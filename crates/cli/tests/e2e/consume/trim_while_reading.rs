@@ -47,7 +47,7 @@ fn a_reader_of_several_partitions_notices_a_trim_and_another_history_before_a_la
     let output = first.wait_with_output().unwrap();
     let stderr = text(&output.stderr);
     assert!(output.status.success() && output.stdout.ends_with(b"x\nc\n"), "{stderr}");
-    assert!(stderr.contains("deleted the offsets 0..2"), "{stderr}");
+    assert!(stderr.contains("offsets 0..2 were deleted"), "{stderr}");
 
     node.kill();
     let _node = start(&copy);
@@ -70,7 +70,7 @@ fn a_tail_of_many_partitions_notices_a_trim_of_one_that_it_has_not_begun() {
         reader
     });
     json_of(&node, &["topic", "trim", "t", "1", "-p39", "--yes"]);
-    for (reader, said) in readers.into_iter().zip(["deleted the offsets 0..1", "the records 0..1 were trimmed"]) {
+    for (reader, said) in readers.into_iter().zip(["offsets 0..1 were deleted", "the records 0..1 were trimmed"]) {
         let stderr = text(&reader.wait_with_output().unwrap().stderr);
         assert!(stderr.contains(said), "{stderr}");
     }

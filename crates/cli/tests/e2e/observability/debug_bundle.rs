@@ -7,7 +7,7 @@ fn a_debug_bundle_replaces_no_file() {
     let node = Node::start_with(&[]);
     let identity = node.data_dir.join("identity");
     let output = run(&["debug", "bundle", identity.to_str().unwrap(), "--addr", &node.rpc], b"");
-    assert!(text(&output.stderr).contains("exists already"), "{output:?}");
+    assert!(text(&output.stderr).contains("already exists"), "{output:?}");
     // The node itself writes the file once more, soon after its first start.
     assert!(std::fs::read(&identity).unwrap().starts_with(b"SLIDENT"));
 }
