@@ -84,7 +84,7 @@ service:
   # The addresses that may connect, such as 192.0.2.0/24. The default is all.
   lbSourceRanges: []
   # The DNS domain of the load balancers: clients outside reach the first pod at seedlog-0.DOMAIN. external-dns creates
-  # these names. Kafka's clients need it.
+  # these names. Kafka clients need it.
   lbDomain: ""
 
 # Names by which HTTP clients reach the nodes, such as the host of an Ingress. The nodes refuse unknown names.

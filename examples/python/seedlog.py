@@ -63,7 +63,7 @@ class LogError(Exception):
         self.maybe_written = self.reason in self.OPEN or not self.reason and self.code not in self.REFUSED
 
     @property
-    def is_passing(self) -> bool:
+    def is_transient(self) -> bool:
         """The cause is a node or the connection, not the request."""
         return self.reason in self.PASSING or self.maybe_written
 
@@ -174,7 +174,7 @@ class Log:
             except grpc.RpcError as broken:
                 error = LogError(broken)
                 failing_since = failing_since or time.monotonic()
-                if not error.is_passing or time.monotonic() - failing_since > CALL_SECONDS:
+                if not error.is_transient or time.monotonic() - failing_since > CALL_SECONDS:
                     raise error from None
             time.sleep(PAUSE_SECONDS)
             self._find_servers()
@@ -215,7 +215,7 @@ class Log:
                 error = LogError(failed)
             # An earlier attempt may have written the records, even if the last one did not.
             maybe_written = error.maybe_written = maybe_written or error.maybe_written
-            again = error.is_passing and (repeatable or not error.maybe_written)
+            again = error.is_transient and (repeatable or not error.maybe_written)
             if not again or time.monotonic() + PAUSE_SECONDS > deadline:
                 raise error
             time.sleep(PAUSE_SECONDS)

@@ -113,5 +113,5 @@ def ignoring_transient_errors():
     try:
         yield
     except LogError as error:
-        if not error.is_passing:
+        if not error.is_transient:
             raise

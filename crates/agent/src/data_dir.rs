@@ -49,7 +49,7 @@ pub async fn open_if_exists(config: &Config, disk: Arc<dyn Disk>) -> Result<Opti
 
 async fn is_data_dir(disk: Arc<dyn Disk>, root: PathBuf) -> Result<bool, StartError> {
     seedlog_runtime::blocking(move || {
-        if DataDir::is_one(&*disk, &root)? {
+        if DataDir::exists(&*disk, &root)? {
             return Ok(true);
         }
         let is_backup = disk.exists(&root.join("manifest")).unwrap_or_default();

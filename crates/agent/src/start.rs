@@ -278,7 +278,7 @@ async fn start_raft(
     endpoints: &Endpoints,
 ) -> Result<Node, seedlog_raft::StartError> {
     let context = StartContext {
-        hears: gossip.is_some(),
+        has_gossip: gossip.is_some(),
         was_member: data_dir.was_member(),
         counters: endpoints.counters().clone(),
         ..StartContext::default()

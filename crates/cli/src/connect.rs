@@ -168,7 +168,7 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };
     if is_single {
-        options.try_max = SINGLE_NODE_RESPONSE_MAX;
+        options.attempt_timeout = SINGLE_NODE_RESPONSE_MAX;
     }
     let cluster = Cluster::connect_with(&servers.addr, options)?;
 

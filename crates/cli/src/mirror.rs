@@ -8,7 +8,7 @@ use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
 use indicatif::ProgressBar;
-use seedlog_client::mirror::{self, MirrorError, MirrorOptions, MirrorStatus, News, PartitionStatus, Progress};
+use seedlog_client::mirror::{self, MirrorError, MirrorOptions, MirrorStatus, MirrorEvent, PartitionStatus, Progress};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
@@ -115,9 +115,9 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
     let bar = crate::progress::bar(None, "{spinner} {msg}");
     let mut log = log();
     let mut refused_groups = Vec::new();
-    let on_news = |news: News| {
+    let on_news = |news: MirrorEvent| {
         if args.once
-            && let News::OffsetsRefused { group, .. } = &news
+            && let MirrorEvent::OffsetsRefused { group, .. } = &news
         {
             refused_groups.push(group.clone());
         }
@@ -173,11 +173,11 @@ fn failed(error: MirrorError) -> Failure {
 }
 
 /// Logs the mirror's news; the same error only every `TROUBLE_EVERY`.
-fn log() -> impl FnMut(News) + Send {
+fn log() -> impl FnMut(MirrorEvent) + Send {
     let mut last: Option<(MirrorError, Instant)> = None;
     let mut is_announced = false;
     move |news| match news {
-        News::Began(status) => {
+        MirrorEvent::Began(status) => {
             let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
             let partitions = counted(partitions.len() as u64, "partition");
             let lag = status.lag();
@@ -186,18 +186,18 @@ fn log() -> impl FnMut(News) + Send {
                 tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
             }
         }
-        News::Skipped { topic, partition, trimmed } => {
+        MirrorEvent::Skipped { topic, partition, trimmed } => {
             tracing::warn!(
                 topic,
                 partition,
                 "skipping offsets {trimmed:?}: the source deleted them before they were copied"
             );
         }
-        News::SourceDeleted { topic } => {
+        MirrorEvent::SourceDeleted { topic } => {
             tracing::warn!("the source no longer lists the topic {topic:?}; the destination keeps its copy");
         }
-        News::OffsetsRefused { group, error } => tracing::warn!(group, "cannot copy the committed offsets: {error}"),
-        News::Trouble { error } => {
+        MirrorEvent::OffsetsRefused { group, error } => tracing::warn!(group, "cannot copy the committed offsets: {error}"),
+        MirrorEvent::Trouble { error } => {
             let now = clock::now();
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);
             if is_new {

@@ -62,7 +62,7 @@ pub async fn run(
     }
 
     // An idle node has nothing to write, so it can stop even if its disk hangs.
-    if let Err(why) = agent.node().monitor().disk_works() {
+    if let Err(why) = agent.node().monitor().check_disk() {
         return Err(Failure::new(format!("the node has stopped, but {why}. Acknowledged records are safe")));
     }
     Ok(ExitCode::SUCCESS)

@@ -39,7 +39,7 @@ All topics share the segments of one log, and a node removes only its oldest seg
 prevent a lot of disk space from being reclaimed are listed below the table. Warnings also appear there when topics,
 producers or consumer groups reach 80 % of a limit, and when a node has less memory than the others.
 
-`seedlog cluster nodes` shows the node ids. With --output json the result is an object with `is_well`, `verdict` and
+`seedlog cluster nodes` shows the node ids. With --output json the result is an object with `is_healthy`, `verdict` and
 a `members` list, which has more fields than the table; unknown values are null.
 
 Examples:
@@ -69,7 +69,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     let members = members(&connection).await?;
     let shown: Vec<Value> = members.iter().map(as_json).collect();
     let Verdict { is_healthy, summary } = verdict(&members);
-    let json = json!({ "is_well": is_healthy, "verdict": summary, "members": shown });
+    let json = json!({ "is_healthy": is_healthy, "verdict": summary, "members": shown });
 
     let mut text = format!("{summary}\n\n{}", as_text(&members));
     if let Some(held) = held_back(&members) {

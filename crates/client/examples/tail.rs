@@ -23,7 +23,7 @@ async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
                     tail.seek(partition, valid.start)
                 }
                 // The next call continues at the same offsets.
-                _ if failed.error.is_passing() => eprintln!("cannot read now: {failed}"),
+                _ if failed.error.is_transient() => eprintln!("cannot read now: {failed}"),
                 _ => return Err(failed.into()),
             },
         }

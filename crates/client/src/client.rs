@@ -231,7 +231,7 @@ impl Client {
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
         let request = self.target.consume(Start::Offset(offset).request());
         let response = self.unary(request, |request| async { self.log.clone().consume(request).await }).await?;
-        response.record.ok_or(Error::BadAnswer { what: "no record in the consume response" })
+        response.record.ok_or(Error::BadResponse { what: "no record in the consume response" })
     }
 
     /// Reads one or more records.

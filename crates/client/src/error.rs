@@ -29,7 +29,7 @@ pub enum Error {
     StreamEnded,
     /// The response does not have what the request asked for.
     #[error("invalid response from the node: {what}")]
-    BadAnswer { what: &'static str },
+    BadResponse { what: &'static str },
     /// The request was not sent, because no node of the cluster was found in time.
     #[error("no cluster node is available: {why}")]
     NoServer { why: String },
@@ -73,7 +73,7 @@ impl Error {
             },
             Error::ConnectionBroken
             | Error::Deadline { .. }
-            | Error::BadAnswer { .. }
+            | Error::BadResponse { .. }
             | Error::StreamBroken { .. }
             | Error::Unsettled { .. } => Outcome::Unknown,
         }
@@ -81,7 +81,7 @@ impl Error {
 
     /// Whether the same call may succeed later or at another node: the cause is the node or the connection, not the
     /// request.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             Error::Server(error) => matches!(
                 error,
@@ -108,7 +108,7 @@ impl Error {
             ),
             Error::ConnectionBroken
             | Error::Deadline { .. }
-            | Error::BadAnswer { .. }
+            | Error::BadResponse { .. }
             | Error::StreamBroken { .. }
             | Error::StreamEnded
             | Error::NoServer { .. } => true,
@@ -163,7 +163,7 @@ mod tests {
             (Error::RequestTooLarge { bytes: 2, max: 1 }, Outcome::NotWritten),
             (Error::StreamEnded, Outcome::NotWritten),
             (Error::StreamBroken { why: String::new() }, Outcome::Unknown),
-            (Error::BadAnswer { what: "" }, Outcome::Unknown),
+            (Error::BadResponse { what: "" }, Outcome::Unknown),
             (Error::NoServer { why: String::new() }, Outcome::NotWritten),
             (Error::Unsettled { last: Box::new(Error::Server(ApiError::NoLeader)) }, Outcome::Unknown),
             (status(Code::Unavailable), Outcome::Unknown),
@@ -177,13 +177,13 @@ mod tests {
     #[test]
     fn a_refusal_because_of_the_request_is_permanent() {
         let status = |code| Error::from(Status::new(code, ""));
-        assert!(Error::Server(ApiError::NoLeader).is_passing());
-        assert!(Error::Deadline { after: Duration::ZERO }.is_passing());
-        assert!(status(Code::Unavailable).is_passing());
-        assert!(!Error::Server(ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5 }).is_passing());
-        assert!(!Error::Server(ApiError::SequenceGap { sequence: 9, expected: 5 }).is_passing());
-        assert!(!Error::RequestTooLarge { bytes: 2, max: 1 }.is_passing());
-        assert!(!status(Code::PermissionDenied).is_passing());
+        assert!(Error::Server(ApiError::NoLeader).is_transient());
+        assert!(Error::Deadline { after: Duration::ZERO }.is_transient());
+        assert!(status(Code::Unavailable).is_transient());
+        assert!(!Error::Server(ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5 }).is_transient());
+        assert!(!Error::Server(ApiError::SequenceGap { sequence: 9, expected: 5 }).is_transient());
+        assert!(!Error::RequestTooLarge { bytes: 2, max: 1 }.is_transient());
+        assert!(!status(Code::PermissionDenied).is_transient());
     }
 
     #[test]

@@ -18,7 +18,7 @@ impl Client {
         let request = GetOffsetsRequest { group: group.to_owned(), topic: Some(topic), topic_id };
         let call = |request| async { self.groups.clone().get_offsets(request).await };
         let mut response = self.unary(request, call).await?;
-        response.topics.pop().ok_or(Error::BadAnswer { what: "no topic with offsets" })
+        response.topics.pop().ok_or(Error::BadResponse { what: "no topic with offsets" })
     }
 
     /// Commits offsets of the topic for a consumer that is not a member: all or none. Each is the offset of the next
@@ -63,7 +63,7 @@ impl Client {
     pub async fn describe_group(&self, group: &str) -> Result<Group, Error> {
         let call = |request| async { self.groups.clone().describe_group(request).await };
         let described = self.unary(DescribeGroupRequest { group: group.to_owned() }, call).await?;
-        described.group.ok_or(Error::BadAnswer { what: "no group" })
+        described.group.ok_or(Error::BadResponse { what: "no group" })
     }
 
     /// Deletes a group with its committed offsets, or only its offsets of `topic`.

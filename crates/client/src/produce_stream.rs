@@ -178,7 +178,7 @@ impl ProduceResults {
         }
 
         let why = match self.early.take() {
-            Some(Ok(Some(_))) => Error::BadAnswer { what: "a response without a request" },
+            Some(Ok(Some(_))) => Error::BadResponse { what: "a response without a request" },
             Some(Err(status)) => Error::from(status),
             Some(Ok(None)) | None => Error::StreamBroken { why: "the node closed the stream".to_owned() },
         };

@@ -7,8 +7,8 @@ use seedlog_runtime::rpc::wire;
 use std::collections::VecDeque;
 use tonic::Streaming;
 
-pub(crate) const UNDECODABLE: Error = Error::BadAnswer { what: "a batch that does not decode" };
-const NO_BATCH: Error = Error::BadAnswer { what: "a response without a batch" };
+pub(crate) const UNDECODABLE: Error = Error::BadResponse { what: "a batch that does not decode" };
+const NO_BATCH: Error = Error::BadResponse { what: "a response without a batch" };
 
 /// The records of a partition in order, including future records.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ pub(crate) fn end_of(batches: &[StoredBatch], mut next: Option<u64>) -> Result<u
     for stored in batches {
         let count = Batch::count_of(&stored.batch).map_err(|_| UNDECODABLE)?;
         if stored.skip >= count || next.is_some_and(|next| next != stored.first_offset + u64::from(stored.skip)) {
-            return Err(Error::BadAnswer { what: "a batch with the wrong offset" });
+            return Err(Error::BadResponse { what: "a batch with the wrong offset" });
         }
         next = Some(stored.first_offset + u64::from(count));
     }

@@ -118,5 +118,5 @@ impl Client {
 }
 
 pub(crate) fn present(topic: Option<Topic>) -> Result<Topic, Error> {
-    topic.filter(|topic| !topic.partitions.is_empty()).ok_or(Error::BadAnswer { what: "no topic with a partition" })
+    topic.filter(|topic| !topic.partitions.is_empty()).ok_or(Error::BadResponse { what: "no topic with a partition" })
 }

@@ -27,7 +27,7 @@ pub enum Proposed {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action<R> {
-    Answer(R, Response),
+    Respond(R, Response),
     /// The caller proposes the change, and reports its end. A group has one such change at a time.
     Propose {
         group: String,
@@ -60,7 +60,7 @@ impl<R> Context<'_, R> {
     /// Does nothing if no request waits.
     pub fn respond(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
         if let Some(reply) = waiting {
-            self.actions.push(Action::Answer(reply, response()));
+            self.actions.push(Action::Respond(reply, response()));
         }
     }
 }

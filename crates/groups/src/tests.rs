@@ -52,7 +52,7 @@ impl Cluster {
     fn handle(&mut self, event: Event<&'static str>) {
         for action in self.coordinator.handle(self.now, &self.log, event) {
             match action {
-                Action::Answer(id, response) => {
+                Action::Respond(id, response) => {
                     assert_eq!(Response::decode(&response.encode()).as_ref(), Some(&response));
                     self.responses.insert(id, response);
                 }

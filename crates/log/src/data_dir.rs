@@ -66,7 +66,7 @@ impl DataDir {
     /// [`OpenError::Taken`] if `root` already has the data of a node; otherwise as [`DataDir::open`].
     pub fn create_unfinished(disk: &Arc<dyn Disk>, root: &Path, identity: Identity) -> Result<DataDir, OpenError> {
         let locks = create_and_lock(&**disk, root)?;
-        if DataDir::is_one(&**disk, root)? {
+        if DataDir::exists(&**disk, root)? {
             read(&**disk, root)?;
             return Err(OpenError::Taken { path: root.to_owned() });
         }
@@ -92,7 +92,7 @@ impl DataDir {
     ///
     /// # Errors
     /// [`OpenError::Io`] if `root` cannot be read.
-    pub fn is_one(disk: &dyn Disk, root: &Path) -> Result<bool, OpenError> {
+    pub fn exists(disk: &dyn Disk, root: &Path) -> Result<bool, OpenError> {
         for name in ["identity", "groups"] {
             let found = disk.exists(&root.join(name));
             if found.map_err(|error| OpenError::Io { what: "use", path: root.to_owned(), error })? {

@@ -98,7 +98,7 @@ impl Running {
         for action in actions {
             match action {
                 // The member may be gone.
-                Action::Answer(reply, response) => drop(reply.send(response)),
+                Action::Respond(reply, response) => drop(reply.send(response)),
                 Action::Propose { group, change } => self.proposals.push(propose(node.clone(), group, change).boxed()),
                 Action::Removed { group, member, reason } => {
                     tracing::warn!(group, member, "removed a member: {reason}")

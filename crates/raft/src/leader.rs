@@ -93,7 +93,7 @@ impl Node {
 
 impl Monitor {
     /// Returns when this node has led, and then knows another leader.
-    pub async fn succeeded(&self) {
+    pub async fn leadership_moved(&self) {
         let mut seen = self.node.raft().server_metrics();
         let mut has_led = false;
         loop {

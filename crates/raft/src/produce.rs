@@ -179,7 +179,7 @@ impl Node {
             };
 
             // With a stalled disk, this node may not learn of its successor for a long time.
-            let is_stalled_leader = leading == Leading::ThisNode && self.monitor().disk_works().is_err();
+            let is_stalled_leader = leading == Leading::ThisNode && self.monitor().check_disk().is_err();
             let is_stuck = is_stalled_leader || self.monitor().is_removed();
             match applied {
                 Err(ProduceError::NotLeader { .. }) if clock::now() < deadline && !is_stuck => tried = Some(leading),
@@ -210,7 +210,7 @@ impl Node {
 
     /// Proposes an entry on this node, which does not forward it.
     pub(crate) async fn propose_here(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
-        if self.monitor().disk_works().is_err() {
+        if self.monitor().check_disk().is_err() {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
         }

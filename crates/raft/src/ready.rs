@@ -89,7 +89,7 @@ impl Monitor {
 
     /// # Errors
     /// If the node waits for the disk for so long that this node should not lead.
-    pub fn disk_works(&self) -> Result<(), Unready> {
+    pub fn check_disk(&self) -> Result<(), Unready> {
         match self.disk_stalled_for() {
             Some(longest) => Err(Unready::DiskStalled { longest }),
             None => Ok(()),
@@ -114,7 +114,7 @@ impl Monitor {
     pub async fn disk_stalled(&self) -> Unready {
         loop {
             clock::sleep(Duration::from_secs(10)).await;
-            if let Err(stalled) = self.disk_works() {
+            if let Err(stalled) = self.check_disk() {
                 return stalled;
             }
         }

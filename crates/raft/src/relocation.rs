@@ -321,7 +321,7 @@ fn read(
             }
 
             let mut after = state.clone();
-            let outcome = after.try_out(Command::Relocate(relocation.clone()));
+            let outcome = after.dry_run(Command::Relocate(relocation.clone()));
             let fits = after.topics.extents() <= limits.extents.max(state.topics.extents());
             if !fits || !matches!(outcome, Ok(Outcome::Relocated { .. })) {
                 break;

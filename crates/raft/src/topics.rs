@@ -97,7 +97,7 @@ impl Topics {
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
         self.node.config().limits.admit_command(&state, &command, Growth::default())?;
-        topic_of(state.try_out(command)?)
+        topic_of(state.dry_run(command)?)
     }
 
     /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not

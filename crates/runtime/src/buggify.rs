@@ -44,9 +44,9 @@ pub const POINTS: [Point; 20] = [
     in_a_cluster("early_redirect", 600, "the leader sends a Kafka consumer to a follower although it is hardly behind"),
     in_a_cluster("few_entries", 600, "a follower is sent one entry at a time"),
     in_a_cluster("append_ended", 30, "a follower ends the stream of appends, and the leader begins another"),
-    in_a_cluster("autopilot_hesitates", 600, "the leader leaves a change of the membership for later"),
+    in_a_cluster("autopilot_hesitates", 600, "the leader leaves a membership change for later"),
     in_a_cluster("short_batch", 600, "a client's producer sends less at a time than it has"),
-    in_a_cluster("tail_moves_on", 100, "a client's tail goes on at another server, although nothing was wrong"),
+    in_a_cluster("tail_moves_on", 100, "a client's tail continues at another server, although nothing was wrong"),
 ];
 
 /// Whether to force the rare behaviour now. A name that is not in [`POINTS`] does not compile.

@@ -295,19 +295,19 @@ impl Drop for Call {
 }
 
 /// The responses of a call that is a stream. Their end, or an error among them, ends the call.
-pub struct Answers<S> {
+pub struct CallStream<S> {
     responses: Pin<Box<S>>,
     /// `None` once the call has ended.
     call: Option<Call>,
 }
 
-impl<S> Answers<S> {
-    pub fn new(responses: S, call: Option<Call>) -> Answers<S> {
-        Answers { responses: Box::pin(responses), call }
+impl<S> CallStream<S> {
+    pub fn new(responses: S, call: Option<Call>) -> CallStream<S> {
+        CallStream { responses: Box::pin(responses), call }
     }
 }
 
-impl<T, E: Failed, S: Stream<Item = Result<T, E>>> Stream for Answers<S> {
+impl<T, E: Failed, S: Stream<Item = Result<T, E>>> Stream for CallStream<S> {
     type Item = Result<T, E>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Option<Result<T, E>>> {

@@ -125,7 +125,7 @@ impl Reader {
         });
         match task.await {
             Some(fetched) => fetched,
-            None => Err(ApiError::NotReady { what: "the node closes this connection".into() }),
+            None => Err(ApiError::NotReady { what: "the node is closing this connection".into() }),
         }
     }
 

@@ -115,7 +115,7 @@ impl Grpc {
         };
         match responses {
             Ok(responses) => {
-                Ok(Response::new(wire_stream(call::Answers::new(responses, Some(call)).map_err(Status::from)).boxed()))
+                Ok(Response::new(wire_stream(call::CallStream::new(responses, Some(call)).map_err(Status::from)).boxed()))
             }
             Err(refused) => {
                 call.end(Some(&refused));

@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn canary_a_node_that_lacks_a_producer() {
         let mut complete = Checkpoint::default();
-        complete.state.try_out(Command::RegisterProducer { id: 1 }).unwrap();
+        complete.state.dry_run(Command::RegisterProducer { id: 1 }).unwrap();
         let mut check = SameState::default();
         assert_eq!([1, 2].map(|node| check.see(node, complete.clone())), [Ok(()), Ok(())]);
         assert!(check.see(3, Checkpoint::default()).is_err_and(|what| what.contains("other producers")));

@@ -19,7 +19,7 @@ pub fn find(client: u32, plan: &Plan) -> Cluster {
         dialer: Dialer::default(),
         // Some callers give up while their batch is under way.
         call_timeout: Duration::from_millis(if client == CALLERS && rng.random_bool(0.5) { 1_500 } else { 8_000 }),
-        try_max: Duration::from_secs(1),
+        attempt_timeout: Duration::from_secs(1),
         refresh_every: Duration::from_secs(10),
         tail_records_max: 1 << rng.random_range(0..7),
         idle_timeout: Duration::from_secs(2),

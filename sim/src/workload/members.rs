@@ -128,7 +128,7 @@ impl Life<'_> {
             Err(TailError { error, .. }) => {
                 world.event(format!("consumer {client}: {error}"));
                 sent_away(world, *client, self.topic, &error);
-                if !error.is_passing() && error.out_of_range().is_none() {
+                if !error.is_transient() && error.out_of_range().is_none() {
                     world.complain("groups", format!("consumer {client} of group {group} has ended: {error}"));
                 }
                 return;

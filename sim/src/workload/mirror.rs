@@ -4,7 +4,7 @@
 use super::*;
 use crate::checks::mirror::{Log, check};
 use crate::plan::{MirrorCrash, Mirroring};
-use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, MirrorStatus, News};
+use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, MirrorStatus, MirrorEvent};
 use seedlog_client::{Cluster, Fetch, Header, Start};
 use seedlog_runtime::clock;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl MirrorMachine {
         let options = MirrorOptions {
             skip_trimmed: plan.trims(),
             buffer_bytes_max: mirroring.buffer_bytes_max,
-            look_every: Duration::from_millis(mirroring.look_every_ms),
+            poll_interval: Duration::from_millis(mirroring.look_every_ms),
             ..MirrorOptions::default()
         };
         let source = plan.clone();
@@ -143,15 +143,15 @@ impl Here {
 
     async fn live(self: Arc<Here>) {
         let world = &self.world;
-        let tell = |news: News| {
+        let tell = |news: MirrorEvent| {
             world.event(format!("mirror: {news:?}"));
             match news {
-                News::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
-                News::Began(_) | News::SourceDeleted { .. } => {}
-                News::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
-                News::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
-                News::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
-                News::Trouble { .. } => world.fired("mirror_in_trouble"),
+                MirrorEvent::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
+                MirrorEvent::Began(_) | MirrorEvent::SourceDeleted { .. } => {}
+                MirrorEvent::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
+                MirrorEvent::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
+                MirrorEvent::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
+                MirrorEvent::Trouble { .. } => world.fired("mirror_in_trouble"),
             }
         };
         loop {

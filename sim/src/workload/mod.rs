@@ -185,7 +185,7 @@ fn sent_away(world: &World, client: u32, place: Place, error: &Error) {
     if let Error::OtherHistory { .. } = error {
         world.complain("one truth", format!("the tail of client {client} in {place} says: {error}"));
     }
-    if let Error::BadAnswer { what } = error {
+    if let Error::BadResponse { what } = error {
         world.complain("in order", format!("in {place}, client {client} got {what}"));
     }
     if let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error

@@ -1,4 +1,4 @@
-//! Invalid bytes and messages over gRPC: the node answers with the reason and goes on.
+//! Invalid bytes and messages over gRPC: the node answers with the reason and continues.
 
 use seedlog_agent::{Agent, Config};
 use seedlog_api::ApiError;

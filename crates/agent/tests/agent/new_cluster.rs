@@ -1,4 +1,4 @@
-//! A new cluster goes on with the log of an old one. This test runs with real sockets, and with simulated ones in the
+//! A new cluster continues with the log of an old one. This test runs with real sockets, and with simulated ones in the
 //! simulation.
 
 use crate::cluster::{SOON, gossip_addr, until, voters};

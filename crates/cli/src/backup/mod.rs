@@ -93,7 +93,7 @@ fn target(given: &str) -> Result<Target, Failure> {
     }
     let dir = local_path::absolute(given.as_ref(), "a local directory or s3://BUCKET/FOLDER")?;
     let disk = Arc::new(RealDisk::new());
-    if DataDir::is_one(&*disk, &dir).unwrap_or(false) {
+    if DataDir::exists(&*disk, &dir).unwrap_or(false) {
         return Err(Failure::usage(format!("{given:?} is the data directory of a node, and cannot hold a backup")));
     }
     Ok(Target::directory(disk, &dir))

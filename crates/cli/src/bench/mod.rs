@@ -83,7 +83,7 @@ async fn measure(
     let cluster = ClusterOptions {
         dialer: dialer.clone(),
         call_timeout: RESPONSE_MAX,
-        try_max: RESPONSE_MAX,
+        attempt_timeout: RESPONSE_MAX,
         ..ClusterOptions::default()
     };
 

@@ -155,10 +155,10 @@ async fn refuse_other_nodes(dir: &Path, nodes: u16) -> Result<(), Failure> {
     let root = dir.to_owned();
     let held = seedlog_runtime::blocking(move || {
         // If the directory cannot be read, the node reports the error when it starts.
-        let is_one = |dir: &Path| DataDir::is_one(&RealDisk::new(), dir).unwrap_or(false);
-        let alone = is_one(&root).then_some(1);
+        let is_one = |dir: &Path| DataDir::exists(&RealDisk::new(), dir).unwrap_or(false);
+        let alone = exists(&root).then_some(1);
         // If the first start failed, some of the directories may be missing.
-        let several = (1..=NODES_MAX).rev().find(|number| is_one(&root.join(format!("node-{number}"))));
+        let several = (1..=NODES_MAX).rev().find(|number| exists(&root.join(format!("node-{number}"))));
         if nodes > 1 { alone.or(several.filter(|held| *held > nodes)) } else { several.map(|held| held.max(3)) }
     });
     if let Some(held) = held.await {

@@ -34,7 +34,7 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
             Err(OpenError::DamagedFile { path, what }) => {
                 Some(format!("the node cannot start again, because {} is damaged: {what}", path.display()))
             }
-            Err(OpenError::Io { error, .. }) if DiskError::is_of_the_device(&error) => {
+            Err(OpenError::Io { error, .. }) if DiskError::is_device_error(&error) => {
                 Some(format!("the node cannot start again, because its disk is failing: {error}"))
             }
             // A lack of file descriptors, for example, is not damage.

@@ -309,7 +309,7 @@ async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTop
     let before = if name == DEFAULT_TOPIC { None } else { cluster.describe().await.err() };
     let similar = match before {
         Some(Error::Server(ApiError::UnknownTopic { similar, .. })) => similar,
-        Some(error) if error.is_passing() => return Err(error),
+        Some(error) if error.is_transient() => return Err(error),
         _ => return cluster.describe_for_produce(None).await,
     };
     let described = cluster.describe_for_produce(None).await?;

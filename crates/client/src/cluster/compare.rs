@@ -12,7 +12,7 @@ use seedlog_api::v1::{CommitOffsetsRequest, Partition, Record};
 const READS_MAX: usize = 16;
 
 impl Cluster {
-    /// Checks that the topic still has a record that was read earlier. A tail does this by itself; a reader that goes on
+    /// Checks that the topic still has a record that was read earlier. A tail does this by itself; a reader that continues
     /// with another tail needs this call. A trimmed record cannot be compared, and passes.
     ///
     /// # Errors

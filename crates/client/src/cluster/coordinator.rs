@@ -12,13 +12,13 @@ use tonic::Code;
 pub(crate) struct Coordinator {
     cluster: Cluster,
     /// How long one node may take. Then the request goes to another one, early enough to keep the session.
-    try_max: Duration,
+    attempt_timeout: Duration,
     connected: Option<(String, Connection)>,
 }
 
 impl Coordinator {
     pub fn new(cluster: Cluster, session_timeout: Duration) -> Coordinator {
-        Coordinator { try_max: cluster.options.try_max.min(session_timeout / 3), cluster, connected: None }
+        Coordinator { attempt_timeout: cluster.options.attempt_timeout.min(session_timeout / 3), cluster, connected: None }
     }
 
     /// Returns the first response with a final code, and when its request was sent. `code` returns the code of a
@@ -38,7 +38,7 @@ impl Coordinator {
             let error = match self.connection(tries.deadline).await {
                 Ok((address, mut connection)) => {
                     let sent = clock::now();
-                    let result = clock::timeout(self.try_max, connection.call(request)).await;
+                    let result = clock::timeout(self.attempt_timeout, connection.call(request)).await;
                     let error = match result {
                         Ok(Ok(response)) => {
                             let (code, reason) = code(&response);
@@ -78,7 +78,7 @@ impl Coordinator {
 
         let picked = self.cluster.resolver.for_produce(deadline).await?;
         let open = Connection::open(&picked.client.options.dialer, &picked.address);
-        let error = match clock::timeout(self.try_max, open).await {
+        let error = match clock::timeout(self.attempt_timeout, open).await {
             Ok(Ok(connection)) => return Ok((picked.address, connection)),
             Ok(Err(error)) => Error::Status { code: Code::Unavailable, message: error.to_string() },
             Err(elapsed) => Error::Deadline { after: elapsed.after },

@@ -65,7 +65,7 @@ impl LastRead {
     async fn at(offset: u64, client: &Client) -> Result<LastRead, Error> {
         let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
         let answer = client.fetched(fetch, false).await?;
-        LastRead::in_answer(&answer, offset).ok_or(Error::BadAnswer { what: "a response without a record" })
+        LastRead::in_answer(&answer, offset).ok_or(Error::BadResponse { what: "a response without a record" })
     }
 
     /// Reads the record again, and returns the run id of the node. A trimmed record cannot be compared, and passes
@@ -80,12 +80,12 @@ impl LastRead {
             Ok(_) if self.content.is_some() => false,
             // The node may not have applied the trim yet. A read past the end makes it catch up with the leader.
             Ok(_) => match client.consume(u64::MAX).await {
-                Ok(_) => return Err(Error::BadAnswer { what: "a record past the end" }),
+                Ok(_) => return Err(Error::BadResponse { what: "a record past the end" }),
                 Err(error) => self.offset < error.out_of_range().ok_or(error)?.start,
             },
             Err(error) => match error.out_of_range().ok_or(error)? {
                 kept if kept.contains(&self.offset) => {
-                    return Err(Error::BadAnswer { what: "no record at a valid offset" });
+                    return Err(Error::BadResponse { what: "no record at a valid offset" });
                 }
                 kept => self.offset < kept.start,
             },
@@ -95,7 +95,7 @@ impl LastRead {
 }
 
 /// Whether a client that only compares a record must try again after this error. A damaged record may never come back,
-/// and the client goes on without it.
+/// and the client continues without it.
 pub(super) fn may_be_read_later(error: &Error) -> bool {
-    error.is_passing() && !matches!(error, Error::Server(ApiError::BeingRepaired { .. } | ApiError::Internal { .. }))
+    error.is_transient() && !matches!(error, Error::Server(ApiError::BeingRepaired { .. } | ApiError::Internal { .. }))
 }

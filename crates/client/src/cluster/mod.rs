@@ -155,8 +155,8 @@ impl Cluster {
             _ => {}
         }
 
-        let ClusterOptions { call_timeout, try_max, .. } = self.options;
-        let delivery_timeout = if call_timeout.is_zero() { try_max } else { call_timeout };
+        let ClusterOptions { call_timeout, attempt_timeout, .. } = self.options;
+        let delivery_timeout = if call_timeout.is_zero() { attempt_timeout } else { call_timeout };
         let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
         let producer = Arc::new(Producer::start(self.resolver.clone(), topic.clone(), None, options));
         producers.insert(topic, producer.clone());
@@ -201,7 +201,7 @@ impl Cluster {
                 Err(error) => error,
             };
 
-            if !error.is_passing() {
+            if !error.is_transient() {
                 return Err(tries.gave_up(error));
             }
             self.resolver.failed(&picked.address);
@@ -246,7 +246,7 @@ impl Cluster {
     pub async fn offsets(&self) -> Result<Range<u64>, Error> {
         // No partition is this long, so the response is an error with the valid offsets.
         match self.consume(u64::MAX).await {
-            Ok(_) => Err(Error::BadAnswer { what: "a record at an impossible offset" }),
+            Ok(_) => Err(Error::BadResponse { what: "a record at an impossible offset" }),
             Err(error) => error.out_of_range().ok_or(error),
         }
     }
@@ -343,7 +343,7 @@ impl Cluster {
                 Err(error) => error,
             };
 
-            if !error.is_passing() {
+            if !error.is_transient() {
                 return Err(error);
             }
             self.resolver.failed(&picked.address);

@@ -17,7 +17,7 @@ pub struct ClusterOptions {
     pub call_timeout: Duration,
     /// How long a node may take to respond, before the client tries another node. This should be longer than a
     /// node waits for a leader (5 s by default): the node then responds that nothing was written.
-    pub try_max: Duration,
+    pub attempt_timeout: Duration,
     /// How often the client asks the nodes for the members and the leader. After a failure it asks at once. A
     /// producer asks as often whether its topic has more partitions.
     pub refresh_every: Duration,
@@ -33,7 +33,7 @@ impl Default for ClusterOptions {
         ClusterOptions {
             dialer: Dialer::default(),
             call_timeout: Duration::from_secs(30),
-            try_max: Duration::from_secs(6),
+            attempt_timeout: Duration::from_secs(6),
             refresh_every: Duration::from_secs(30),
             tail_records_max: 1024,
             idle_timeout: Duration::from_secs(5),

@@ -219,10 +219,10 @@ impl Pipeline {
     /// # Errors
     /// If the producer must leave the stream. [`Pipeline::broken`] must follow.
     pub fn answered(&mut self, response: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
-        let request = self.in_flight.pop_front().ok_or(Error::BadAnswer { what: "a response without a request" })?;
+        let request = self.in_flight.pop_front().ok_or(Error::BadResponse { what: "a response without a request" })?;
         match self.queues[request.partition as usize].handle_response(response, request.was_first, &mut self.results) {
             Ok(()) => self.has_abandoned = self.has_abandoned && self.queues.iter().any(Queue::has_abandoned),
-            Err(error) if error.is_passing() || error.outcome() == Outcome::Unknown => return Err(error),
+            Err(error) if error.is_transient() || error.outcome() == Outcome::Unknown => return Err(error),
             Err(_) => self.is_draining = true,
         }
 
@@ -292,10 +292,10 @@ impl Pipeline {
         if is_fatal {
             self.end(error);
         } else if self.options.continue_on_error {
-            if !error.is_passing() {
+            if !error.is_transient() {
                 self.give_up(|_| true, error);
             }
-        } else if is_late || !error.is_passing() {
+        } else if is_late || !error.is_transient() {
             self.end(error);
         }
     }
@@ -307,7 +307,7 @@ impl Pipeline {
             self.not_ready = Some(error.clone());
         }
 
-        let is_connection_error = error.is_passing() && !matches!(error, Error::Server(_));
+        let is_connection_error = error.is_transient() && !matches!(error, Error::Server(_));
         match &self.not_ready {
             Some(not_ready) if is_connection_error => not_ready.clone(),
             _ => error.clone(),

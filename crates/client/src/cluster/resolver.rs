@@ -217,7 +217,7 @@ impl Resolver {
     /// Notes whether the node at this address has failed, and returns its result.
     pub fn noted<T>(&self, address: &str, result: Result<T, Error>) -> Result<T, Error> {
         match &result {
-            Err(error) if error.is_passing() => self.failed(address),
+            Err(error) if error.is_transient() => self.failed(address),
             _ => self.answered(address),
         }
         result
@@ -265,7 +265,7 @@ impl Shared {
             return Ok(client.clone());
         }
 
-        let ClusterOptions { try_max, tail_records_max, .. } = self.options;
+        let ClusterOptions { attempt_timeout, tail_records_max, .. } = self.options;
         // The node's certificate is for the name of the seed, and not for the address to which this name resolves.
         let mut dialer = self.options.dialer.clone();
         if let Some(resolved) = known.resolved.iter().find(|resolved| resolved.address == address) {
@@ -274,7 +274,7 @@ impl Shared {
 
         let options = Options {
             dialer,
-            response_timeout: try_max,
+            response_timeout: attempt_timeout,
             in_flight_max: REQUESTS_MAX,
             continue_on_error: true,
             tail_records_max,

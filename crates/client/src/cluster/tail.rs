@@ -98,11 +98,11 @@ impl ClusterTail {
                 Err(error) => error,
             };
             if let Some(stream) = self.stream.take()
-                && error.is_passing()
+                && error.is_transient()
             {
                 self.cluster.resolver.failed(&stream.address);
             }
-            if !error.is_passing() || !tries.again(&self.cluster.resolver).await {
+            if !error.is_transient() || !tries.again(&self.cluster.resolver).await {
                 return Err(error);
             }
         }
@@ -202,7 +202,7 @@ impl ClusterTail {
                 Ok(Stream { address: picked.address, records, is_compared: run_id.is_some(), last_seen: clock::now() })
             }
             Err(error) => {
-                if error.is_passing() {
+                if error.is_transient() {
                     self.cluster.resolver.failed(&picked.address);
                 }
                 Err(error)
@@ -212,7 +212,7 @@ impl ClusterTail {
 
     fn in_turn(&self, record: Record) -> Result<Record, Error> {
         match self.offset() {
-            Some(offset) if record.offset != offset => Err(Error::BadAnswer { what: "a record with the wrong offset" }),
+            Some(offset) if record.offset != offset => Err(Error::BadResponse { what: "a record with the wrong offset" }),
             _ => Ok(record),
         }
     }

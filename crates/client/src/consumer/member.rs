@@ -79,7 +79,7 @@ pub async fn run(
 
 /// Reports a transient error to the consumer, unless the previous one is still unread. Returns any other error.
 fn report_if_transient(error: Error, transient_errors: &mpsc::Sender<Error>) -> Result<(), Error> {
-    if !error.is_passing() {
+    if !error.is_transient() {
         return Err(error);
     }
     let _ = transient_errors.try_send(error);

@@ -117,7 +117,7 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::out_of_range`] if the partition does not have the next offset, mostly because retention has deleted it.
-    /// The next poll continues at the nearest offset. After an error that [`Error::is_passing`], the caller may poll
+    /// The next poll continues at the nearest offset. After an error that [`Error::is_transient`], the caller may poll
     /// again.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
         self.note_processed();
@@ -212,7 +212,7 @@ impl Consumer {
         drop(task);
 
         let member_id = shared.progress.borrow().member_id.clone();
-        if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_passing) {
+        if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_transient) {
             let mut coordinator = Coordinator::new(shared.cluster.clone(), session_timeout);
             // If the request fails, the session ends by itself.
             let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;

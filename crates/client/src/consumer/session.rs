@@ -109,7 +109,7 @@ impl Session {
             return Ok(Vec::new());
         }
 
-        let strategy = Strategy::named(&joined.protocol).ok_or(Error::BadAnswer { what: "an unknown strategy" })?;
+        let strategy = Strategy::named(&joined.protocol).ok_or(Error::BadResponse { what: "an unknown strategy" })?;
         let members: Vec<Subscription> =
             joined.members.iter().map(|member| consumer::decode(&member.subscription).unwrap_or_default()).collect();
         let topics: BTreeSet<String> = members.iter().flat_map(|member| member.topics.clone()).collect();

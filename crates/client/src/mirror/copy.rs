@@ -94,7 +94,7 @@ impl Mirror {
                 continue;
             }
             return Err(match MirrorError::at(Side::Destination)(error) {
-                MirrorError::Call { error, .. } if !error.is_passing() => {
+                MirrorError::Call { error, .. } if !error.is_transient() => {
                     let topic = status.topic.clone();
                     let partition = status.partition;
                     MirrorError::Refused { topic, partition, offset: rest.offsets.start, error }

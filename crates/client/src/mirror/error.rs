@@ -91,9 +91,9 @@ impl MirrorError {
     }
 
     /// Whether the next attempt may succeed.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
-            MirrorError::Call { error, .. } => error.is_passing(),
+            MirrorError::Call { error, .. } => error.is_transient(),
             MirrorError::OutOfStep { .. } => true,
             _ => false,
         }

@@ -42,7 +42,7 @@ pub struct MirrorOptions {
     /// About how much memory the records in flight may take, if no batch has more than 1 MiB.
     pub buffer_bytes_max: usize,
     /// How long a mirror without lag waits before it asks both clusters for their topics again.
-    pub look_every: Duration,
+    pub poll_interval: Duration,
 }
 
 impl Default for MirrorOptions {
@@ -53,7 +53,7 @@ impl Default for MirrorOptions {
             ends_at_end: false,
             fencing_token: None,
             buffer_bytes_max: 32 << 20,
-            look_every: Duration::from_millis(200),
+            poll_interval: Duration::from_millis(200),
         }
     }
 }
@@ -70,7 +70,7 @@ pub struct Progress {
 
 /// An event of a running mirror.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
+pub enum MirrorEvent {
     /// The mirror starts or continues to copy.
     Began(MirrorStatus),
     /// The source deleted these offsets before they were copied, and the mirror skips them.

@@ -2,7 +2,7 @@
 //! destination.
 
 use super::pair::Pair;
-use super::{Mirror, MirrorError, News, Side};
+use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, GroupTopic, PartitionOffset, TopicOffsets};
@@ -15,7 +15,7 @@ impl Mirror {
         &self,
         pairs: &[Pair],
         refused: &mut BTreeSet<String>,
-        report: &mut (dyn FnMut(News) + Send),
+        report: &mut (dyn FnMut(MirrorEvent) + Send),
     ) -> Result<(), MirrorError> {
         let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
         if groups.is_empty() {
@@ -54,7 +54,7 @@ impl Mirror {
         for (group, error) in refusals.into_inner().unwrap_or_default() {
             refused.insert(group.clone());
             if !logged.contains(&group) {
-                report(News::OffsetsRefused { group, error });
+                report(MirrorEvent::OffsetsRefused { group, error });
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
-use super::{Mirror, MirrorError, News, Side};
+use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
 use seedlog_api::v1::{Topic, TopicChange};
 use seedlog_runtime::clock;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
 
-type Report<'a> = &'a mut (dyn FnMut(News) + Send);
+type Report<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 
 /// What a run knows from its earlier rounds.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Mirror {
     ///
     /// # Errors
     /// If trying again cannot help: see [`MirrorError`].
-    pub async fn run(&self, mut report: impl FnMut(News) + Send) -> Result<(), MirrorError> {
+    pub async fn run(&self, mut report: impl FnMut(MirrorEvent) + Send) -> Result<(), MirrorError> {
         let mut pause = BACKOFF_MIN;
         let mut run = Run::default();
         loop {
@@ -46,13 +46,13 @@ impl Mirror {
             }
             match round {
                 Ok(0) if self.options.ends_at_end => return Ok(()),
-                Ok(0) => clock::sleep(self.options.look_every).await,
+                Ok(0) => clock::sleep(self.options.poll_interval).await,
                 Ok(_) => {}
-                Err(error) if !error.is_passing() => return Err(error),
+                Err(error) if !error.is_transient() => return Err(error),
                 Err(error) => {
                     run.is_compared = false;
                     self.locked().lag = None;
-                    report(News::Trouble { error });
+                    report(MirrorEvent::Trouble { error });
                     clock::sleep(next_backoff(&mut pause)).await;
                 }
             }
@@ -69,12 +69,12 @@ impl Mirror {
         pairs.iter().try_for_each(|pair| pair.check_fence(self.options.fencing_token))?;
         self.locked().lag = Some(status.lag());
         if !std::mem::replace(&mut run.is_compared, true) {
-            report(News::Began(status));
+            report(MirrorEvent::Began(status));
         }
         first_ends.update(&pairs)?;
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
-            report(News::SourceDeleted { topic });
+            report(MirrorEvent::SourceDeleted { topic });
         }
         let mut turns = Vec::new();
         for pair in &mut pairs {
@@ -156,7 +156,7 @@ impl Mirror {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
         // The news comes first, because a call that fails may have had its effect.
-        report(News::Skipped { topic, partition, trimmed: trimmed.clone() });
+        report(MirrorEvent::Skipped { topic, partition, trimmed: trimmed.clone() });
         status.destination = trimmed.end..trimmed.end;
         let copy = self.sides(pair, partition).1;
         let continued = copy.continue_at(trimmed.end, Some(trimmed.start), self.options.fencing_token).await;

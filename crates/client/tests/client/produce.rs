@@ -91,7 +91,7 @@ async fn a_stream_that_breaks_leaves_every_request_in_flight_unknown() {
         }
         // Every request has a result or was not sent.
         assert_eq!(results.len() + unsent, values.len(), "{breaks}");
-        assert!(unsent > 0, "{breaks}: sending goes on into a broken stream");
+        assert!(unsent > 0, "{breaks}: sending continues into a broken stream");
     }
 }
 

@@ -181,7 +181,7 @@ impl State {
     ///
     /// # Errors
     /// If the state machine would refuse the command.
-    pub fn try_out(&mut self, command: Command) -> Result<Outcome, Refusal> {
+    pub fn dry_run(&mut self, command: Command) -> Result<Outcome, Refusal> {
         self.run(command, EntryId::default())
     }
 

@@ -85,7 +85,7 @@ pub async fn on_stall_or_firewall(node: Node) {
             () = clock::sleep(pause) => {}
         }
         pause = node.config().heartbeat;
-        let stalled = node.monitor().disk_works().err();
+        let stalled = node.monitor().check_disk().err();
         let is_stalled = stalled.is_some();
         // A process that was stopped for a while sees a stalled disk only once.
         node.group.readiness.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);

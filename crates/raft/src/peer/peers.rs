@@ -199,7 +199,7 @@ impl Peers {
         as_encoded(response)
     }
 
-    /// Asks the leader for a change of the membership.
+    /// Asks the leader for a membership change.
     ///
     /// # Errors
     /// The leader's refusal, [`ChangeError::NotLeader`] if the leader is not reachable, or [`ChangeError::Unknown`] if

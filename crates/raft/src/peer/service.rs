@@ -92,7 +92,7 @@ fn stopped(node: &Node, fatal: &Fatal<TypeConfig>) -> Status {
 /// # Errors
 /// If the node cannot save a vote now. openraft would wait for the disk, and the caller for openraft.
 fn can_save_vote(node: &Node) -> Result<(), Status> {
-    node.monitor().disk_works().map_err(|stalled| Status::unavailable(stalled.to_string()))
+    node.monitor().check_disk().map_err(|stalled| Status::unavailable(stalled.to_string()))
 }
 
 fn failed(node: &Node, error: &RaftError<TypeConfig>) -> Status {

@@ -12,7 +12,7 @@ pub struct StartContext {
     /// The addresses of the peers. Gossip updates them.
     pub addresses: Addresses,
     /// Whether gossip runs and may still report peers.
-    pub hears: bool,
+    pub has_gossip: bool,
     /// Whether the node has ever been a member of its cluster.
     pub was_member: bool,
     /// The state of the start-up repair; `None` if there is none.

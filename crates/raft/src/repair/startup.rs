@@ -195,7 +195,7 @@ impl LogOpener {
             if !peer_addresses(&self.context.addresses, &report.membership, self.config.owner.node_id).is_empty() {
                 return true;
             }
-            if !self.context.hears || clock::now() > waits_until {
+            if !self.context.has_gossip || clock::now() > waits_until {
                 return false;
             }
             clock::sleep(self.pause).await;

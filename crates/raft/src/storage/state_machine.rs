@@ -179,7 +179,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// The snapshot exists already: the trim that asks for it has chosen it.
+/// The snapshot already exists: the trim that asks for it has chosen it.
 impl RaftSnapshotBuilder<TypeConfig> for CurrentSnapshot {
     type SnapshotData = Checkpoint;
 

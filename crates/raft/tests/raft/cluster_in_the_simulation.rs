@@ -323,7 +323,7 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     };
     let refused = remove(other).await.unwrap().unwrap_err();
     assert!(matches!(refused, ChangeError::NoLiveMajority { alive: 1, voters: 2, .. }), "{refused}");
-    machines[leads].produce("the cluster goes on").await;
+    machines[leads].produce("the cluster continues").await;
     assert_eq!(remove(dead).await.unwrap(), Ok(()));
     assert_eq!(remove(other).await.unwrap(), Ok(()));
     machines[leads].produce("alone").await;

@@ -152,7 +152,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
     node.shutdown().await;
 }
 
-/// A change of the membership reads openraft's metrics while openraft writes them.
+/// A membership change reads openraft's metrics while openraft writes them.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "if the node hangs, so does every thread of its runtime")]
 fn refused_changes_of_the_membership_do_not_hang_the_node() {

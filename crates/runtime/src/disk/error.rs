@@ -16,7 +16,7 @@ pub struct DiskError {
 
 impl DiskError {
     /// Whether the device has failed (EIO), as opposed to a lack of space or of file descriptors, for example.
-    pub fn is_of_the_device(error: &io::Error) -> bool {
+    pub fn is_device_error(error: &io::Error) -> bool {
         let named = error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>());
         named.is_some_and(|named| named.cause.raw_os_error() == Some(libc::EIO))
     }

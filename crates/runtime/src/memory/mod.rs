@@ -10,7 +10,7 @@
 
 mod account;
 #[cfg(not(madsim))]
-mod answer;
+mod response;
 mod budget;
 #[cfg(not(madsim))]
 mod counted;
@@ -27,7 +27,7 @@ mod transport;
 
 pub use account::{Account, Accounts, Charge, Rank, accounts};
 #[cfg(not(madsim))]
-pub use answer::Answer;
+pub use response::ResponseBody;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::Counted;

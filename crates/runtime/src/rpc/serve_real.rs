@@ -4,7 +4,7 @@ use super::caller::{Caller, Guard};
 use super::multiplexer::Multiplexer;
 use super::undecodable::DecodeErrors;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
-use crate::memory::{self, Answer, Budget, NoMemory, Rank, Transport, call_bytes, count_head};
+use crate::memory::{self, ResponseBody, Budget, NoMemory, Rank, Transport, call_bytes, count_head};
 use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
@@ -202,7 +202,7 @@ impl Service<Request<Body>> for Current {
             let Some(Ok(mut response)) = account.while_open(handler).await else { return Ok(closing()) };
             drop(reservation);
             count_head(response.headers_mut(), &account);
-            Ok(response.map(|body| Body::new(Answer::new(body, call, is_grpc))))
+            Ok(response.map(|body| Body::new(ResponseBody::new(body, call, is_grpc))))
         }
         .boxed()
     }
@@ -214,7 +214,7 @@ fn is_grpc(request: &Request<Body>) -> bool {
 }
 
 fn closing() -> Response<Body> {
-    Status::unavailable("the node closes this connection").into_http()
+    Status::unavailable("the node is closing this connection").into_http()
 }
 
 impl Listener {

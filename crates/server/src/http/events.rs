@@ -10,7 +10,7 @@
 use super::failure::Failure;
 use super::query::{Query, number};
 use super::records::RecordOut;
-use crate::call::{Answers, Call};
+use crate::call::{CallStream, Call};
 use crate::consume_stream::consume_stream;
 use crate::read::Reader;
 use crate::servers::shown_cluster_id;
@@ -76,7 +76,7 @@ pub async fn tail(
     if request.start() == Start::Offset && request.offset < first {
         return Err(ApiError::OffsetOutOfRange { asked: request.offset, first, next }.into());
     }
-    let events = Answers::new(events, call.take());
+    let events = CallStream::new(events, call.take());
     let events = stream::iter(place).chain(events.map(move |answer| event(answer, &cluster, as_text)));
     let events = events.map(Ok::<_, Infallible>);
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY));

@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
-use seedlog_runtime::memory::{self, Answer, Counted, call_bytes};
+use seedlog_runtime::memory::{self, ResponseBody, Counted, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
 use std::future::{pending, poll_fn};
@@ -118,7 +118,7 @@ async fn serve_connection(
             let mut response = call.account().while_open(handler).await.ok_or(closing)?;
             drop(in_flight);
             memory::count_head(response.headers_mut(), call.account());
-            Ok::<_, &str>(response.map(|body| Answer::new(body, call, false)))
+            Ok::<_, &str>(response.map(|body| ResponseBody::new(body, call, false)))
         }
     });
 

@@ -71,7 +71,7 @@ impl Succession {
 
     async fn left_untold(&self, service: &Service) {
         loop {
-            service.monitor().succeeded().await;
+            service.monitor().leadership_moved().await;
             clock::sleep(CLOSE_AFTER).await;
             if self.is_outdated(service) {
                 return;

@@ -1,10 +1,10 @@
 //! Requests that a browser sends for a web page of another site: the node refuses them. `server/src/http/hosts.rs` has
 //! the tests of all forms of the two headers.
 
-use crate::fixtures::node::{Answer, Node, run, text};
+use crate::fixtures::node::{HttpResponse, Node, run, text};
 
 /// Asks the node to trim the first record, with these headers.
-fn trim(node: &Node, headers: &str) -> Answer {
+fn trim(node: &Node, headers: &str) -> HttpResponse {
     let body = r#"{"first_offset":1}"#;
     let length = body.len();
     let request = format!(

@@ -1,7 +1,7 @@
 //! `/v1/topics/default/tail`: server-sent events, also with a slow reader and when the node stops.
 
 use crate::fixtures::events::Events;
-use crate::fixtures::node::{Answer, Node, SOON};
+use crate::fixtures::node::{HttpResponse, Node, SOON};
 use serde_json::json;
 use std::io::Write;
 use std::net::TcpStream;
@@ -146,7 +146,7 @@ fn a_request_that_is_half_sent_does_not_hold_a_stop() {
     assert_eq!(node.terminate(), Some(0), "{}", node.stderr());
     assert!(asked.elapsed().as_secs() < 4, "it waited: {:?}", asked.elapsed());
     // The client whose body is incomplete gets the response that nothing was written.
-    let refused = Answer::read(&mut sockets[2]);
+    let refused = HttpResponse::read(&mut sockets[2]);
     assert_eq!((refused.status, refused.error()["reason"].as_str()), (503, Some("SHUTTING_DOWN")));
     assert!(refused.head.contains("retry-after: 1"), "{}", refused.head);
 }

@@ -1,6 +1,6 @@
 //! Invalid input from the network and from users. The node responds or closes the connection, and continues.
 
-use crate::fixtures::node::{Answer, Node, SOON, must, run, seedlog, text};
+use crate::fixtures::node::{HttpResponse, Node, SOON, must, run, seedlog, text};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
@@ -80,7 +80,7 @@ fn one_connection_carries_many_requests_and_errors_do_not_end_it() {
         socket.write_all(request(body).as_bytes()).unwrap();
     }
     socket.write_all(b"GET /nothing HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
-    let answer = Answer::read(&mut socket);
+    let answer = HttpResponse::read(&mut socket);
     let whole = format!("{}\r\n\r\n{}", answer.head, answer.body);
     let wanted = ["200 ok", "{\"offset\":0}", "400 Bad Request", "200 OK", "{\"offset\":1}", "404 Not Found"];
     let mut rest = whole.as_str();

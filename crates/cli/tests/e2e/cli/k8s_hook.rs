@@ -2,7 +2,7 @@
 //! with the StatefulSet of deploy/seedlog.
 
 use crate::fixtures::memory::sample;
-use crate::fixtures::node::{Answer, SOON, seedlog, text};
+use crate::fixtures::node::{HttpResponse, SOON, seedlog, text};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -28,14 +28,14 @@ impl Hook {
         Hook { child, _stderr: stderr, addr }
     }
 
-    fn post(&self, path: &str, body: &str) -> Answer {
+    fn post(&self, path: &str, body: &str) -> HttpResponse {
         let mut socket = TcpStream::connect(&self.addr).unwrap();
         socket.set_read_timeout(Some(SOON)).unwrap();
         let length = body.len();
         let head =
             format!("POST {path} HTTP/1.1\r\nHost: hook\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n");
         socket.write_all((head + body).as_bytes()).unwrap();
-        Answer::read(&mut socket)
+        HttpResponse::read(&mut socket)
     }
 
     /// Does what Metacontroller does: sends the request, and replaces its services with those in the response.
@@ -109,12 +109,12 @@ fn idle_connections_and_long_heads_are_closed_and_delay_nobody() {
         socket
     };
     let mut idle: Vec<_> = (0..40).map(|_| sent("")).collect();
-    assert_eq!(Answer::read(&mut sent("GET /livez HTTP/1.1\r\nHost: hook\r\n\r\n")).status, 200);
+    assert_eq!(HttpResponse::read(&mut sent("GET /livez HTTP/1.1\r\nHost: hook\r\n\r\n")).status, 200);
     for oldest in &mut idle[..25] {
         assert_eq!(oldest.read(&mut [0]).unwrap(), 0);
     }
     let unfinished = format!("{:a<16384}", "GET /livez HTTP/1.1\r\nx: ");
-    assert_eq!(Answer::read(&mut sent(&unfinished)).status, 431);
+    assert_eq!(HttpResponse::read(&mut sent(&unfinished)).status, 431);
 }
 
 #[test]

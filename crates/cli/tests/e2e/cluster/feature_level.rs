@@ -3,7 +3,7 @@
 use crate::fixtures::cluster::Cluster;
 use crate::fixtures::node::{SOON, members, must, text};
 use crate::fixtures::wait::within;
-use seedlog_api::raft_v1::forward_response::Result as Answer;
+use seedlog_api::raft_v1::forward_response::Result as HttpResponse;
 use seedlog_api::raft_v1::raft_client::RaftClient;
 use seedlog_api::raft_v1::{FailureKind, ForwardRequest, Route};
 use seedlog_runtime::rpc::channel;
@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 /// Sends the leader a call as a follower forwards it. Returns the leader's answer.
-fn forward(to: &Value, from: &Value, command: bool, payload: &'static [u8]) -> Option<Answer> {
+fn forward(to: &Value, from: &Value, command: bool, payload: &'static [u8]) -> Option<HttpResponse> {
     let id = |server: &Value| u64::from_str_radix(server["id"].as_str().unwrap(), 16).unwrap();
     let cluster_id = u128::from_str_radix(to["cluster_id"].as_str().unwrap(), 16).unwrap();
     let cluster_id = cluster_id.to_le_bytes().to_vec().into();
@@ -41,7 +41,7 @@ fn a_forwarded_call_that_only_a_later_version_can_read_is_refused_and_no_node_st
         let answer = forward(&leaders[0], &followers[0], command, payload);
         // Without the refusal, the entry reaches the log of each node, and no node can apply it.
         assert!(cluster.produce(1, "YQ==").is_some(), "the cluster stopped after {answer:?}");
-        let Some(Answer::Failure(failure)) = answer else { panic!("{wanted}: {answer:?}") };
+        let Some(HttpResponse::Failure(failure)) = answer else { panic!("{wanted}: {answer:?}") };
         assert_eq!((failure.kind(), failure.reason.as_str()), (FailureKind::Refused, wanted));
     }
     assert!(status().iter().all(|member| member["error"].is_null()), "{:?}", status());

@@ -1,7 +1,7 @@
 //! What the nodes of `seedlog dev --nodes 3` do and say when voters are dead, paused or removed.
 
 use crate::fixtures::cluster::Cluster;
-use crate::fixtures::node::{Answer, SOON, members, must, run, seedlog, text};
+use crate::fixtures::node::{HttpResponse, SOON, members, must, run, seedlog, text};
 use crate::fixtures::process::{Process, signal};
 use crate::fixtures::wait::within;
 use seedlog_runtime::rpc::channel;
@@ -41,11 +41,11 @@ fn a_dead_or_paused_node_does_not_get_the_leadership_and_the_leader_continues() 
     assert_eq!(cluster.leaders(other), [cluster.text(other, "name")]);
 }
 
-fn get(http_addr: &str, path: &str) -> Option<Answer> {
+fn get(http_addr: &str, path: &str) -> Option<HttpResponse> {
     let mut socket = TcpStream::connect(http_addr).ok()?;
     socket.set_read_timeout(Some(SOON)).unwrap();
     write!(socket, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").ok()?;
-    Some(Answer::read(&mut socket))
+    Some(HttpResponse::read(&mut socket))
 }
 
 /// Waits until `/readyz` gives this status, and returns its text.

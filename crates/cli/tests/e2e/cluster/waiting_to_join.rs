@@ -1,7 +1,7 @@
 //! `seedlog agent` without a cluster to join: the node is alive but not ready, says why, and stops on SIGTERM.
 
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{Answer, SOON, run, seedlog, text};
+use crate::fixtures::node::{HttpResponse, SOON, run, seedlog, text};
 use crate::fixtures::process::Process;
 use seedlog_runtime::rpc::channel;
 use std::io::Write as _;
@@ -36,7 +36,7 @@ impl Waiting {
         Waiting { process: Process::start("agent", &mut agent), rpc, http, silent_addr, _data_dir: data_dir }
     }
 
-    fn get(&self, path: &str) -> Answer {
+    fn get(&self, path: &str) -> HttpResponse {
         let asked = Instant::now();
         let mut socket = loop {
             match TcpStream::connect(self.http) {
@@ -47,7 +47,7 @@ impl Waiting {
         };
         socket.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
         write!(socket, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
-        Answer::read(&mut socket)
+        HttpResponse::read(&mut socket)
     }
 
     fn terminate(&mut self) -> Option<i32> {

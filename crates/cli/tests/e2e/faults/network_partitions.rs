@@ -84,7 +84,7 @@ fn a_follower_that_no_node_can_call_is_not_ready_and_ends_its_tails() {
             let client = seedlog_client::Client::connect(&cluster.address(follower)).unwrap();
             let mut tail = client.consume_stream(seedlog_client::Start::Offset(1 << 20)).await.unwrap();
             let ended = seedlog_runtime::clock::timeout(SOON, tail.next()).await.unwrap();
-            assert!(ended.unwrap().unwrap_err().is_passing());
+            assert!(ended.unwrap().unwrap_err().is_transient());
         });
     };
     a_follower_is_not_ready(cut, "no leader has contacted this node");

@@ -1,6 +1,6 @@
 //! More connections than the node has file descriptors for.
 
-use crate::fixtures::node::{Answer, Node, SOON, text};
+use crate::fixtures::node::{HttpResponse, Node, SOON, text};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
@@ -82,7 +82,7 @@ fn a_client_that_closes_its_side_gets_its_response() {
         )
         .unwrap();
         socket.shutdown(Shutdown::Write).unwrap();
-        let answer = Answer::read(&mut socket);
+        let answer = HttpResponse::read(&mut socket);
         assert_eq!(
             (answer.status, answer.body),
             (200, format!("{{\"offset\":{offset},\"count\":1,\"repeated\":false,\"partition\":0,\"topic_id\":0}}\n"))

@@ -4,7 +4,7 @@ use crate::fixtures::mirror::{Mirror, produce, within};
 use crate::fixtures::node::{Node, SOON, must, run, seedlog, text};
 use crate::fixtures::process::{Process, signal};
 use crate::fixtures::wait;
-use seedlog_client::mirror::{MirrorError, MirrorOptions, News};
+use seedlog_client::mirror::{MirrorError, MirrorOptions, MirrorEvent};
 use seedlog_client::{Cluster, ClusterOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -52,7 +52,7 @@ async fn a_topic_that_gets_a_record_of_its_own_just_before_the_mirror_takes_it_s
     let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
     let rpc = b.rpc.clone();
     let write = |news| {
-        if let News::Began(_) = news {
+        if let MirrorEvent::Began(_) = news {
             produce(&rpc, &["b0"]);
         }
     };
@@ -269,7 +269,7 @@ async fn a_copy_that_another_mirror_has_filled_is_no_new_copy() {
     let destination = b.pid().to_string();
     let mut is_first = true;
     let overtake = |news| match news {
-        News::Began(_) if std::mem::take(&mut is_first) => {
+        MirrorEvent::Began(_) if std::mem::take(&mut is_first) => {
             must(&["mirror", "--once", "--from", &from, "--addr", &to], b"");
             must(&["produce", "-t", "orders", "-m", "missed", "-m", "kept", "--addr", &from], b"");
             must(&["topic", "trim", "orders", "2", "--yes", "--addr", &from], b"");

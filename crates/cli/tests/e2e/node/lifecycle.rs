@@ -67,7 +67,7 @@ fn consume_with_follow_prints_new_records_and_ends_quietly_with_its_reader() {
     // The command notices the closed pipe when it writes.
     let started = Instant::now();
     while follower.try_wait().unwrap().is_none() {
-        assert!(started.elapsed() < SOON, "it goes on without a reader");
+        assert!(started.elapsed() < SOON, "it continues without a reader");
         must(&["produce", "--addr", &node.rpc], b"news\n");
     }
     let mut stderr = String::new();

@@ -1,7 +1,7 @@
 //! A failed connection says which side refused and why, and the node counts it.
 
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{Answer, SOON, run, text};
+use crate::fixtures::node::{HttpResponse, SOON, run, text};
 use crate::fixtures::tls::{Certs, Secured};
 use crate::fixtures::wait::within;
 use std::io::Write as _;
@@ -41,7 +41,7 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     });
     let mut socket = TcpStream::connect(&node.rpc).unwrap();
     socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    let answer = Answer::read(&mut socket);
+    let answer = HttpResponse::read(&mut socket);
     assert_eq!((answer.status, &*answer.body), (400, "This port speaks TLS. Use https:// and a client certificate.\n"));
 
     // The client may have its answer a moment before the node counts.

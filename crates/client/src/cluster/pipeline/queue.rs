@@ -49,7 +49,7 @@ impl Queue {
         let batch = &mut self.batches[self.answered];
         let response = match response {
             Ok(produced) if produced.count != batch.count() => {
-                Err(Error::BadAnswer { what: "a response for a different number of records" })
+                Err(Error::BadResponse { what: "a response for a different number of records" })
             }
             response => response,
         };
@@ -68,7 +68,7 @@ impl Queue {
             // The batch may have reached the leader before the previous one.
             Err(Error::Server(ApiError::SequenceGap { .. } | ApiError::ExpectedOffset { .. })) if !was_first => {}
             Err(error) if error.outcome() == Outcome::NotWritten => {
-                if self.answered == 0 && !error.is_passing() {
+                if self.answered == 0 && !error.is_transient() {
                     self.refusal = Some(error.clone());
                 }
             }

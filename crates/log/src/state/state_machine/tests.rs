@@ -207,8 +207,8 @@ fn retention_trims_nothing_after_its_limit_has_changed() {
         let mut state = State::default();
         state.apply(&entry(0, "3")).unwrap();
         let change = TopicChange::default().with(ConfigKey::RetentionMs, now_ms);
-        state.try_out(Command::SetTopic { topic: 0, change }).unwrap();
-        assert_eq!(state.try_out(Command::ApplyRetention(vec![(0, 2, limited(5))])), Ok(Outcome::Trimmed(trimmed)));
+        state.dry_run(Command::SetTopic { topic: 0, change }).unwrap();
+        assert_eq!(state.dry_run(Command::ApplyRetention(vec![(0, 2, limited(5))])), Ok(Outcome::Trimmed(trimmed)));
     }
 }
 
@@ -220,7 +220,7 @@ fn a_batch_above_max_message_bytes_is_refused() {
     for (max, wanted) in [(bytes, Outcome::Appended { first_offset: 0, count: 3 }), (bytes - 1, refused)] {
         let mut state = State::default();
         let change = TopicChange::default().with(ConfigKey::MaxMessageBytes, max);
-        state.try_out(Command::SetTopic { topic: 0, change }).unwrap();
+        state.dry_run(Command::SetTopic { topic: 0, change }).unwrap();
         assert_eq!(state.apply(&batch), Ok(wanted));
     }
 }

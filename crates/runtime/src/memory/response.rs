@@ -1,4 +1,4 @@
-//! [`Answer`]: the body of a response. Counts its bytes until the socket has taken them.
+//! [`ResponseBody`]: the body of a response. Counts its bytes until the socket has taken them.
 
 use super::transport::FRAME_BYTES;
 use super::{Charge, count_head};
@@ -7,7 +7,7 @@ use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-pub struct Answer<B> {
+pub struct ResponseBody<B> {
     /// `None` once the connection must close.
     body: Option<B>,
     /// The call, and the largest frame if the body keeps a buffer.
@@ -36,20 +36,20 @@ impl AsRef<[u8]> for Unsent {
     }
 }
 
-impl<B: Body> Answer<B> {
+impl<B: Body> ResponseBody<B> {
     /// `call` ends with the response. tonic keeps a buffer as large as the largest message of a gRPC response.
-    pub fn new(body: B, call: Charge, is_grpc: bool) -> Answer<B> {
+    pub fn new(body: B, call: Charge, is_grpc: bool) -> ResponseBody<B> {
         let waiting = call.account().charge(body.size_hint().lower() as usize);
-        Answer { body: Some(body), call, buffer_bytes: is_grpc.then_some(0), waiting }
+        ResponseBody { body: Some(body), call, buffer_bytes: is_grpc.then_some(0), waiting }
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Answer<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for ResponseBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Answer { body, call, buffer_bytes, waiting } = self.get_mut();
+        let ResponseBody { body, call, buffer_bytes, waiting } = self.get_mut();
         let polled = match body {
             Some(body) if !call.account().is_closed() => Pin::new(body).poll_frame(context),
             _ => Poll::Pending,
