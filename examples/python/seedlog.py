@@ -40,7 +40,7 @@ class LogError(Exception):
     no node answered. `maybe_written`: the records may be in the log although the call failed."""
 
     # Nothing was written, and another attempt may succeed, at this node or at another one.
-    PASSING = {"NO_LEADER", "NOT_READY", "STARTING", "BEING_REPAIRED", "SHUTTING_DOWN", "DISK_FULL", "PRODUCER_LIMIT"}
+    TRANSIENT = {"NO_LEADER", "NOT_READY", "STARTING", "BEING_REPAIRED", "SHUTTING_DOWN", "DISK_FULL", "PRODUCER_LIMIT"}
     # The node does not know whether the records were written.
     OPEN = {"OUTCOME_UNKNOWN", "INTERNAL"}
     # The node refused the call before it read the records.
@@ -65,7 +65,7 @@ class LogError(Exception):
     @property
     def is_transient(self) -> bool:
         """The cause is a node or the connection, not the request."""
-        return self.reason in self.PASSING or self.maybe_written
+        return self.reason in self.TRANSIENT or self.maybe_written
 
 
 class OtherHistory(Exception):

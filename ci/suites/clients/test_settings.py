@@ -148,7 +148,7 @@ def test_the_settings_of_a_thousand_topics_survive_a_restart():
             for future in admin.create_topics(new_topics[start : start + 50]).values():
                 future.result()
 
-        until("a checkpoint exists", lambda: any(cluster.nodes[0].data_directory.glob("groups/0/*.state")))
+        until("a checkpoint exists", lambda: any(cluster.nodes[0].data_directory.glob("raft/0/*.state")))
         cluster.kill()
         cluster.start()
 

@@ -49,7 +49,7 @@ def fill_partitions(cluster, prometheus) -> None:
 
 
 def segments(node: Node) -> list[Path]:
-    return sorted(node.data_directory.glob("groups/0/*.store"))
+    return sorted(node.data_directory.glob("raft/0/*.store"))
 
 
 def degrade(cluster, prometheus, node: Node) -> None:

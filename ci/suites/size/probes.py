@@ -27,7 +27,7 @@ def share_used(node: Node, limit: str) -> float:
 
 def state_files(node: Node) -> list[Path]:
     """The checkpoint of each segment, oldest first."""
-    return sorted(node.data_directory.glob("groups/0/*.state"))
+    return sorted(node.data_directory.glob("raft/0/*.state"))
 
 
 def process_counter(node: Node, file: str, name: str) -> int:

@@ -100,7 +100,7 @@ def usage(node: Node) -> dict[str, float]:
         return {}
 
     blocks = 0
-    for file in (node.data_directory / "groups/0").iterdir():
+    for file in (node.data_directory / "raft/0").iterdir():
         # A trim may remove the file meanwhile.
         with contextlib.suppress(FileNotFoundError):
             blocks += file.stat().st_blocks

@@ -20,7 +20,7 @@ pub async fn check_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<(), 
     let root = config.data_dir.clone();
     let checked = seedlog_runtime::blocking(move || {
         check_small_files(disk.clone(), &root)?;
-        check_newest_segment_is_writable(&*disk, &data_dir.group_dir())
+        check_newest_segment_is_writable(&*disk, &data_dir.raft_dir())
     });
     Ok(checked.await?)
 }

@@ -34,7 +34,7 @@ impl NewCluster {
     /// An empty directory. The log that the caller creates there may belong to any node, and may have been written with
     /// the default [`seedlog_log::Config`].
     pub fn log_dir(&self) -> PathBuf {
-        self.data_dir.group_dir()
+        self.data_dir.raft_dir()
     }
 
     /// Copies the log of a stopped node, whose data directory is `from`. Changes nothing there.
@@ -42,7 +42,7 @@ impl NewCluster {
     /// # Errors
     /// If a file cannot be read or written.
     pub fn copy_log(&self, from: &Path) -> Result<(), OpenError> {
-        let from = DataDir::group_dir_of(from);
+        let from = DataDir::raft_dir_of(from);
         let to = self.log_dir();
         let io = |what, path: &Path| {
             let path = path.to_owned();

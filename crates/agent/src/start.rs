@@ -292,7 +292,7 @@ async fn start_raft(
 
     let repairing = context.repairing.subscribe();
     select! {
-        started = Node::start_in_context(disk, data_dir.group_dir(), config, context) => started,
+        started = Node::start_in_context(disk, data_dir.raft_dir(), config, context) => started,
         never = show_repair(endpoints, repairing) => match never {},
     }
 }

@@ -84,7 +84,8 @@ impl Contents {
             self.gaps.fill(&outcome);
             match outcome {
                 Outcome::Appended { first_offset, count } => {
-                    let partition = Append::inspect(&entry.payload).expect("the state machine has decoded it").partition;
+                    let partition =
+                        Append::inspect(&entry.payload).expect("the state machine has decoded it").partition;
                     self.add_range(partition, first_offset..first_offset + u64::from(count));
                 }
                 Outcome::Relocated { partition, offsets } => self.add_range(partition, offsets),

@@ -17,7 +17,7 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     let path = std::path::absolute(given).map_err(|error| Failure::usage(format!("{text:?}: {error}")))?;
     // Other files in a node's log would be lost with the node's data directory.
     let real = resolved(&path);
-    match real.ancestors().find(|dir| dir.ends_with("groups") && dir.with_file_name("identity").exists()) {
+    match real.ancestors().find(|dir| dir.ends_with("raft") && dir.with_file_name("identity").exists()) {
         Some(log) => Err(Failure::usage(format!("{text:?} is in {}, which holds the log of a node", log.display()))),
         None => Ok(path),
     }

@@ -8,7 +8,7 @@ use crate::signals::Signals;
 use crate::tls::Tls;
 use clap::Args;
 use indicatif::ProgressBar;
-use seedlog_client::mirror::{self, MirrorError, MirrorOptions, MirrorStatus, MirrorEvent, PartitionStatus, Progress};
+use seedlog_client::mirror::{self, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
@@ -196,7 +196,9 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
         MirrorEvent::SourceDeleted { topic } => {
             tracing::warn!("the source no longer lists the topic {topic:?}; the destination keeps its copy");
         }
-        MirrorEvent::OffsetsRefused { group, error } => tracing::warn!(group, "cannot copy the committed offsets: {error}"),
+        MirrorEvent::OffsetsRefused { group, error } => {
+            tracing::warn!(group, "cannot copy the committed offsets: {error}")
+        }
         MirrorEvent::Trouble { error } => {
             let now = clock::now();
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);

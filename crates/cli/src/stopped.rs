@@ -11,7 +11,7 @@ use std::path::Path;
 /// Why the directory cannot be used.
 pub fn lock(disk: &RealDisk, root: &Path) -> Result<Box<dyn Lock>, String> {
     let exists = |path: &Path| disk.exists(path).map_err(|error| error.to_string());
-    if !exists(&root.join("identity"))? && !exists(&DataDir::group_dir_of(root))? {
+    if !exists(&root.join("identity"))? && !exists(&DataDir::raft_dir_of(root))? {
         return Err("it is not a seedlog data directory".to_owned());
     }
     match disk.lock_dir(root) {

@@ -79,7 +79,7 @@ fn compare(root: &Path, other: PathBuf) -> Result<Compared, Failure> {
     }
 
     let disk: Arc<dyn Disk> = Arc::new(disk);
-    let comparison = seedlog_log::compare(&disk, &DataDir::group_dir_of(root), &DataDir::group_dir_of(&other));
+    let comparison = seedlog_log::compare(&disk, &DataDir::raft_dir_of(root), &DataDir::raft_dir_of(&other));
     let comparison = comparison.map_err(|error| not_checked(&other, error))?;
     Ok(Compared { dir: other, comparison })
 }

@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLIDENT1";
 /// The number of the data format. This version reads no other one. Any change of a file's bytes needs a new number.
-const FORMAT: u32 = 8;
+const FORMAT: u32 = 9;
 
 /// A data directory that this process uses. The directory stays locked until this value is dropped.
 ///
 /// ```text
 /// lock        locked while a process uses the directory. So is the directory itself, because files can be removed.
 /// identity    | format u32 | cluster id u128 | node id u64 | notes u8 |
-/// groups/0/   the log of Raft group 0, and its vote
+/// raft/0/     the log of Raft group 0, and its vote
 /// ```
 /// The cluster id is 0 until the node is in a cluster. The notes are a sum of 1: a log was created, 2: the node joined
 /// a cluster that already existed, 4: the node was a member of its cluster, 8: the directory is unfinished.
@@ -59,7 +59,7 @@ impl DataDir {
     }
 
     /// Creates the data directory `root` for a node whose log the caller then writes or copies to
-    /// [`DataDir::group_dir`]. Until [`DataDir::finish`], every other use of the directory gets
+    /// [`DataDir::raft_dir`]. Until [`DataDir::finish`], every other use of the directory gets
     /// [`OpenError::Unfinished`], also after a crash.
     ///
     /// # Errors
@@ -74,7 +74,7 @@ impl DataDir {
         let notes = Notes { unfinished: true, ..Notes::default() };
         write(&**disk, root, identity, notes)?;
         let data_dir = DataDir { disk: disk.clone(), root: root.to_owned(), identity, notes, _locks: locks };
-        let dir = data_dir.group_dir();
+        let dir = data_dir.raft_dir();
         disk.create_dir_all(&dir).map_err(|error| OpenError::Io { what: "create", path: dir, error })?;
         Ok(data_dir)
     }
@@ -93,7 +93,7 @@ impl DataDir {
     /// # Errors
     /// [`OpenError::Io`] if `root` cannot be read.
     pub fn exists(disk: &dyn Disk, root: &Path) -> Result<bool, OpenError> {
-        for name in ["identity", "groups"] {
+        for name in ["identity", "raft"] {
             let found = disk.exists(&root.join(name));
             if found.map_err(|error| OpenError::Io { what: "use", path: root.to_owned(), error })? {
                 return Ok(true);
@@ -178,13 +178,13 @@ impl DataDir {
         self.identity
     }
 
-    pub fn group_dir(&self) -> PathBuf {
-        DataDir::group_dir_of(&self.root)
+    pub fn raft_dir(&self) -> PathBuf {
+        DataDir::raft_dir_of(&self.root)
     }
 
     /// The directory of the log in the data directory `root`.
-    pub fn group_dir_of(root: &Path) -> PathBuf {
-        root.join("groups").join(RAFT_GROUP.to_string())
+    pub fn raft_dir_of(root: &Path) -> PathBuf {
+        root.join("raft").join(RAFT_GROUP.to_string())
     }
 }
 
@@ -262,8 +262,8 @@ fn create_and_lock(disk: &dyn Disk, root: &Path) -> Result<[Box<dyn Lock>; 2], O
 }
 
 fn create_identity(disk: &Arc<dyn Disk>, root: &Path, identity: Identity) -> Result<Identity, OpenError> {
-    let groups = root.join("groups");
-    if disk.exists(&groups).map_err(|error| OpenError::Io { what: "look for", path: groups.clone(), error })? {
+    let raft = root.join("raft");
+    if disk.exists(&raft).map_err(|error| OpenError::Io { what: "look for", path: raft.clone(), error })? {
         // The identity file is lost. With a new identity, the node would break the promises that the old one made: its
         // votes and acknowledgements.
         return Err(OpenError::NoIdentity { path: root.to_owned() });

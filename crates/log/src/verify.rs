@@ -187,7 +187,7 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
 /// # Errors
 /// As [`verify`] and [`DataDir::read_identity`]. Damaged files are not errors, but part of the report.
 pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<Report, OpenError> {
-    let dir = DataDir::group_dir_of(root);
+    let dir = DataDir::raft_dir_of(root);
     let io = |error| OpenError::Io { what: "look for", path: dir.clone(), error };
     let mut report = if disk.exists(&dir).map_err(io)? { verify(disk, &dir)? } else { Report::default() };
     match data_dir::read(disk, root) {

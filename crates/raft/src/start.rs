@@ -52,14 +52,14 @@ use tokio::sync::{Mutex, Semaphore};
 const DEFERRED_CHECKPOINT_BYTES_MIN: u64 = 256 << 10;
 
 impl Node {
-    /// Opens the log in `group_dir` and starts Raft. If the log is empty and `config.bootstrap` is set, the node
+    /// Opens the log in `raft_dir` and starts Raft. If the log is empty and `config.bootstrap` is set, the node
     /// becomes the only voter of a new cluster.
     ///
     /// # Errors
     /// If the log cannot be opened, or is damaged and no peer can help. The error names the file, and the log is
     /// unchanged.
-    pub async fn start(disk: Arc<dyn Disk>, group_dir: PathBuf, config: NodeConfig) -> Result<Node, StartError> {
-        Node::start_in_context(disk, group_dir, config, StartContext::default()).await
+    pub async fn start(disk: Arc<dyn Disk>, raft_dir: PathBuf, config: NodeConfig) -> Result<Node, StartError> {
+        Node::start_in_context(disk, raft_dir, config, StartContext::default()).await
     }
 
     /// As [`Node::start`], but repairs a damaged log first, with entries from the peers in `context`. The repair waits
@@ -69,7 +69,7 @@ impl Node {
     /// As [`Node::start`].
     pub async fn start_in_context(
         disk: Arc<dyn Disk>,
-        group_dir: PathBuf,
+        raft_dir: PathBuf,
         config: NodeConfig,
         context: StartContext,
     ) -> Result<Node, StartError> {
@@ -77,11 +77,11 @@ impl Node {
         // The membership has the address that this node had when it was added.
         context.addresses.set(config.node_id, &config.rpc_addr);
 
-        let opener = log_opener(disk.clone(), &group_dir, &config, context);
+        let opener = log_opener(disk.clone(), &raft_dir, &config, context);
         let Ready { opened, vote, is_tail_lost, repaired } = opener.open().await?;
         report_recovery(&opened);
         let mut past = Past { vote, last: opened.recovered.last, is_tail_lost };
-        let sync_latency = SyncLatency::measure(disk.clone(), &group_dir, config.heartbeat).await;
+        let sync_latency = SyncLatency::measure(disk.clone(), &raft_dir, config.heartbeat).await;
 
         let stop = Stop::default();
         let (storage, state_machine) = Storage::start(&opener, opened, vote, &config, &stop);
@@ -91,7 +91,7 @@ impl Node {
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
 
         let members = membership(&raft).await?;
-        copies::refuse(disk, &group_dir, &members, &config).await?;
+        copies::refuse(disk, &raft_dir, &members, &config).await?;
         begin_elections(&raft, &members, &opener.peers, &config, &mut past, &opener.tail_lost).await?;
 
         // A node that is the only voter waits for no heartbeat.

@@ -29,7 +29,7 @@ impl StoppedNode {
     /// # Errors
     /// If a file cannot be read, is damaged, or belongs to another node.
     pub fn read(disk: &Arc<dyn Disk>, root: &Path, me: Identity, membership: &[u8]) -> Result<StoppedNode, OpenError> {
-        let dir = DataDir::group_dir_of(root);
+        let dir = DataDir::raft_dir_of(root);
         let vote = VoteFile::new(disk.clone(), &dir, me).read()?;
         let has_led = vote.is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me.node_id);
         let is_tail_lost = TailLostFile::new(disk.clone(), &dir, me).is_there()?;

@@ -114,9 +114,9 @@ impl Grpc {
             Err(malformed) => Err(malformed),
         };
         match responses {
-            Ok(responses) => {
-                Ok(Response::new(wire_stream(call::CallStream::new(responses, Some(call)).map_err(Status::from)).boxed()))
-            }
+            Ok(responses) => Ok(Response::new(
+                wire_stream(call::CallStream::new(responses, Some(call)).map_err(Status::from)).boxed(),
+            )),
             Err(refused) => {
                 call.end(Some(&refused));
                 Err(refused.into())

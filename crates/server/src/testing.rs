@@ -15,12 +15,12 @@ pub async fn serving() -> Service {
 }
 
 pub async fn serving_from(disk: &SimDisk) -> Service {
-    disk.create_dir_all("/groups/0".as_ref()).unwrap();
+    disk.create_dir_all("/raft/0".as_ref()).unwrap();
     let mut config = NodeConfig { scrub_bytes_per_s: 0, ..NodeConfig::new(0xA, 0xC, "127.0.0.1:8400") };
     config.log.segment_bytes_max = 4096;
     // Only calls of clients with a trace of their own are traced.
     config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;
-    let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config).await.unwrap();
+    let node = Node::start(Arc::new(disk.clone()), "/raft/0".into(), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     node.default_partition().produce(vec!["a record".into()]).await.unwrap();
     let rpc_addr = "127.0.0.1:8400".to_owned();

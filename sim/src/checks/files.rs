@@ -26,7 +26,7 @@ pub fn check(disk: &SimDisk, root: &Path, owner: Identity, expected: RecordCount
     }
 
     let stranger = Config { owner: Identity { node_id: !owner.node_id, ..owner }, ..Config::default() };
-    if seedlog_log::open(Arc::new(copy), &DataDir::group_dir_of(root), stranger).is_ok() {
+    if seedlog_log::open(Arc::new(copy), &DataDir::raft_dir_of(root), stranger).is_ok() {
         return Err("another node can open them".into());
     }
     Ok(())

@@ -71,7 +71,7 @@ impl Point {
             Point::StoreSync => disk("sync", ".store"),
             Point::StateSync => disk("sync", ".state.tmp"),
             Point::VoteSync => disk("sync", "vote.tmp"),
-            Point::DirectorySync => disk("sync directory", "groups/0"),
+            Point::DirectorySync => disk("sync directory", "raft/0"),
             Point::VoteRename => disk("rename", "vote.tmp"),
             Point::StateRename => disk("rename", ".state.tmp"),
             Point::StoreRename => disk("rename", ".store.tmp"),

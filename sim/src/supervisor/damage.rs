@@ -11,7 +11,7 @@ use seedlog_runtime::rng::keyed;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-pub(super) const GROUP_DIR: &str = "/data/groups/0";
+pub(super) const RAFT_DIR: &str = "/data/raft/0";
 const SECTOR: usize = 512;
 pub(super) const SEE_SOUND_MS: u64 = 300;
 
@@ -147,11 +147,11 @@ impl Supervisor {
 fn report(disk: &SimDisk) -> Option<DamageReport> {
     let copy = SimDisk::new(0);
     disk.copy_to(&copy, Path::new("/")).ok()?;
-    diagnose(&copy, Path::new(GROUP_DIR), &seedlog_log::Config::default()).ok()
+    diagnose(&copy, Path::new(RAFT_DIR), &seedlog_log::Config::default()).ok()
 }
 
 fn settled_stores(disk: &SimDisk) -> Vec<Settled> {
-    let dir = Path::new(GROUP_DIR);
+    let dir = Path::new(RAFT_DIR);
     let Some(report) = report(disk).filter(|report| !report.damaged) else { return Vec::new() };
     let first_index = |path: &Path| path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
     let stores = disk.paths().into_iter().filter(|path| is_store(path, dir));
@@ -201,10 +201,10 @@ fn damage(disk: &SimDisk, store: &Path, what: Damage, rng: &mut ChaCha12Rng) -> 
 }
 
 pub(super) fn first_store(disk: &SimDisk) -> Option<PathBuf> {
-    disk.paths().into_iter().find(|path| is_store(path, Path::new(GROUP_DIR)))
+    disk.paths().into_iter().find(|path| is_store(path, Path::new(RAFT_DIR)))
 }
 
 pub(super) fn newest_store(disk: &SimDisk) -> Option<PathBuf> {
     // The names are numbers with the same number of digits.
-    disk.paths().into_iter().rfind(|path| is_store(path, Path::new(GROUP_DIR)))
+    disk.paths().into_iter().rfind(|path| is_store(path, Path::new(RAFT_DIR)))
 }

@@ -6,7 +6,7 @@
 //! No node can prevent a vote that the follower gives before the leader tells it. So the fault happens only while
 //! enough other nodes have all lost entries and know that they are committed.
 
-use super::damage::{GROUP_DIR, SEE_SOUND_MS, first_store, is_store, newest_store};
+use super::damage::{RAFT_DIR, SEE_SOUND_MS, first_store, is_store, newest_store};
 use super::{Action, Supervisor};
 use crate::machine::Machine;
 use crate::plan::Damage;
@@ -160,7 +160,7 @@ fn files(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Makes the file `synced_to` durable, as the kernel does after a while, and returns the first of its two indexes.
 fn keep_synced_to(disk: &SimDisk) -> Option<u64> {
-    let path = Path::new(GROUP_DIR).join(SYNCED_TO);
+    let path = Path::new(RAFT_DIR).join(SYNCED_TO);
     // A power loss could still remove a name that is not durable.
     let bytes = disk.durable_bytes(&path).and(disk.cached_bytes(&path))?;
     disk.tamper(&path, bytes.clone());
@@ -172,7 +172,7 @@ fn keep_synced_to(disk: &SimDisk) -> Option<u64> {
 
 fn is_of_the_log(path: &Path) -> bool {
     ["state", "index", "store", "closed"].iter().any(|extension| path.extension().is_some_and(|it| it == *extension))
-        && is_store(&path.with_extension("store"), Path::new(GROUP_DIR))
+        && is_store(&path.with_extension("store"), Path::new(RAFT_DIR))
         || path.ends_with(SYNCED_TO)
 }
 

@@ -4,7 +4,7 @@
 use super::*;
 use crate::checks::mirror::{Log, check};
 use crate::plan::{MirrorCrash, Mirroring};
-use seedlog_client::mirror::{Mirror, MirrorError, MirrorOptions, MirrorStatus, MirrorEvent};
+use seedlog_client::mirror::{Mirror, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus};
 use seedlog_client::{Cluster, Fetch, Header, Start};
 use seedlog_runtime::clock;
 use std::sync::Arc;

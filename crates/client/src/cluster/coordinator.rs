@@ -18,7 +18,11 @@ pub(crate) struct Coordinator {
 
 impl Coordinator {
     pub fn new(cluster: Cluster, session_timeout: Duration) -> Coordinator {
-        Coordinator { attempt_timeout: cluster.options.attempt_timeout.min(session_timeout / 3), cluster, connected: None }
+        Coordinator {
+            attempt_timeout: cluster.options.attempt_timeout.min(session_timeout / 3),
+            cluster,
+            connected: None,
+        }
     }
 
     /// Returns the first response with a final code, and when its request was sent. `code` returns the code of a

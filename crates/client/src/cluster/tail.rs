@@ -212,7 +212,9 @@ impl ClusterTail {
 
     fn in_turn(&self, record: Record) -> Result<Record, Error> {
         match self.offset() {
-            Some(offset) if record.offset != offset => Err(Error::BadResponse { what: "a record with the wrong offset" }),
+            Some(offset) if record.offset != offset => {
+                Err(Error::BadResponse { what: "a record with the wrong offset" })
+            }
             _ => Ok(record),
         }
     }

@@ -275,7 +275,8 @@ async fn without_a_server_the_call_fails_in_time_with_the_reason() {
 #[tokio::test]
 async fn a_call_ends_in_time_although_a_try_would_take_longer() {
     let group = Group::of(3).await;
-    let options = ClusterOptions { call_timeout: SHORT * 2, attempt_timeout: Duration::from_secs(60), ..Group::options() };
+    let options =
+        ClusterOptions { call_timeout: SHORT * 2, attempt_timeout: Duration::from_secs(60), ..Group::options() };
     let cluster = group.cluster_with(&[0, 1, 2], options);
     cluster.produce_batch(records(&["a"])).await.unwrap();
     for node in &group.nodes {

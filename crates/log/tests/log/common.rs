@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub fn dir() -> PathBuf {
-    PathBuf::from("/data/groups/0")
+    PathBuf::from("/data/raft/0")
 }
 
 /// Settings with segments of a few entries, so that each test uses several segments.

@@ -148,10 +148,10 @@ mod tests {
 
     fn file() -> (SimDisk, TailLostFile) {
         let disk = SimDisk::new(1);
-        disk.create_dir_all("/groups/0".as_ref()).unwrap();
-        disk.sync_dir("/groups".as_ref()).unwrap();
+        disk.create_dir_all("/raft/0".as_ref()).unwrap();
+        disk.sync_dir("/raft".as_ref()).unwrap();
         let owner = Identity { cluster_id: 7, node_id: 1 };
-        (disk.clone(), TailLostFile::new(Arc::new(disk), "/groups/0".as_ref(), owner))
+        (disk.clone(), TailLostFile::new(Arc::new(disk), "/raft/0".as_ref(), owner))
     }
 
     #[test]
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn one_that_cannot_be_understood_counts_and_another_nodes_does_not() {
         let (disk, file) = file();
-        let damaged = disk.open("/groups/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
+        let damaged = disk.open("/raft/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
         damaged.write_all_at(b"nonsense", 0).unwrap();
         assert!(file.is_there().unwrap());
         file.set().unwrap();

@@ -226,9 +226,9 @@ mod tests {
 
     fn space(free_bytes: u64, reserve_bytes: u64) -> Arc<DiskSpace> {
         let disk = Arc::new(SimDisk::new(1));
-        disk.create_dir_all("/groups/0".as_ref()).unwrap();
+        disk.create_dir_all("/raft/0".as_ref()).unwrap();
         disk.set_space_bytes(Some(free_bytes));
-        Arc::new(DiskSpace::new(disk, "/groups/0".into(), reserve_bytes))
+        Arc::new(DiskSpace::new(disk, "/raft/0".into(), reserve_bytes))
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// If `identity`, `vote`, `start` or a marker is damaged or cannot be read, or if a needed one is missing.
 pub fn check_small_files(disk: Arc<dyn Disk>, root: &Path) -> Result<(), OpenError> {
     let (identity, was_member) = DataDir::read_member(&*disk, root)?;
-    let dir = DataDir::group_dir_of(root);
+    let dir = DataDir::raft_dir_of(root);
     seedlog_log::verify_small_files(&*disk, &dir)?;
     let file = VoteFile::new(disk, &dir, identity);
     // A member has entries of an elected leader, so their term is at least 1.

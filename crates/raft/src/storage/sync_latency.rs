@@ -93,7 +93,7 @@ mod tests {
     #[tokio::test]
     async fn the_disk_is_timed_and_nothing_stays_behind() {
         let disk = Arc::new(SimDisk::new(1));
-        let dir = Path::new("/groups/0");
+        let dir = Path::new("/raft/0");
         disk.create_dir_all(dir).unwrap();
         let sync_latency = SyncLatency::measure(disk.clone(), dir, 150 * MS).await;
         assert!(sync_latency.sync.is_some(), "{sync_latency:?}");
@@ -103,7 +103,7 @@ mod tests {
     #[tokio::test]
     async fn a_disk_that_fails_meanwhile_is_no_reason_not_to_start() {
         let disk = Arc::new(SimDisk::new(1));
-        let dir = Path::new("/groups/0");
+        let dir = Path::new("/raft/0");
         disk.create_dir_all(dir).unwrap();
         disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(NAME.into()), skip: 2, times: 1 });
         let sync_latency = SyncLatency::measure(disk.clone(), dir, 150 * MS).await;

@@ -107,8 +107,8 @@ mod tests {
     #[test]
     fn a_vote_that_is_older_than_the_log_is_refused_unless_the_log_came_from_peers() {
         let disk = SimDisk::new(1);
-        disk.create_dir_all("/groups/0".as_ref()).unwrap();
-        let file = VoteFile::new(Arc::new(disk), "/groups/0".as_ref(), Identity { cluster_id: 7, node_id: 1 });
+        disk.create_dir_all("/raft/0".as_ref()).unwrap();
+        let file = VoteFile::new(Arc::new(disk), "/raft/0".as_ref(), Identity { cluster_id: 7, node_id: 1 });
         let refused = |last_term| file.check(file.read().unwrap().as_ref(), last_term).map_err(|bad| bad.to_string());
         assert_eq!(refused(0), Ok(()));
         assert!(refused(1).unwrap_err().contains("it is missing"));
@@ -118,10 +118,7 @@ mod tests {
         file.save(&Vote::new_committed(3, 2)).unwrap();
         assert_eq!(refused(3), Ok(()));
         let old = refused(4).unwrap_err();
-        assert!(
-            old.contains("/groups/0/vote is damaged: it is an old copy") && old.contains("delete its data"),
-            "{old}"
-        );
+        assert!(old.contains("/raft/0/vote is damaged: it is an old copy") && old.contains("delete its data"), "{old}");
         file.raise(2).unwrap();
         assert_eq!(file.read().unwrap(), Some(Vote::new_committed(3, 2)));
         file.raise(4).unwrap();

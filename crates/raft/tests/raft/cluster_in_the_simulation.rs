@@ -104,7 +104,7 @@ async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     config.log.index_rows_max = 16;
     config.reserve_bytes = RESERVE_BYTES;
     config.recent_bytes_max = 300;
-    let node = Node::start(Arc::new(disk), "/groups/0".into(), config).await.unwrap();
+    let node = Node::start(Arc::new(disk), "/raft/0".into(), config).await.unwrap();
     *running.lock().unwrap() = Some(node.clone());
     listener.serve(add_peer_service(Services::new(), node), std::future::pending()).await.unwrap();
 }
@@ -481,7 +481,7 @@ async fn lost_entries_are_restored_from_peers() {
     for number in 0..200 {
         assert_eq!(machines[0].produce(&text(number)).await, number);
     }
-    let dir = Path::new("/groups/0");
+    let dir = Path::new("/raft/0");
     for round in 0..6 {
         let hurt = &machines[round % 3];
         // By then the log is sealed: damage in the newest segment is known to be damage and not a torn tail.
@@ -545,7 +545,7 @@ async fn lost_entries_are_restored_although_the_first_peer_is_too_old_to_serve_t
     clock::sleep(Duration::from_secs(1)).await;
     let old = WithoutCall { path_end: "/Entries", address: address(2), ..WithoutCall::default() };
     set_versions(old.clone());
-    let dir = Path::new("/groups/0");
+    let dir = Path::new("/raft/0");
     let hurt = &machines[0];
     let mut stores = hurt.disk.list(dir).unwrap();
     stores.retain(|name| name.ends_with(".store"));
@@ -590,7 +590,7 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
     for wanted in ["", "lost the end of its log"] {
         hurt.kill();
         if !wanted.is_empty() {
-            let marker = hurt.disk.open("/groups/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
+            let marker = hurt.disk.open("/raft/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
             marker.write_all_at(b"a damaged file counts, too", 0).unwrap();
             Handle::current().restart(hurt.id);
             assert!(hurt.node().await.monitor().is_tail_lost());

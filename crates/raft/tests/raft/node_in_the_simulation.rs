@@ -25,7 +25,7 @@ fn config() -> NodeConfig {
 }
 
 async fn start(disk: &SimDisk) -> Node {
-    let node = Node::start(Arc::new(disk.clone()), "/groups/0".into(), config()).await.unwrap();
+    let node = Node::start(Arc::new(disk.clone()), "/raft/0".into(), config()).await.unwrap();
     node.monitor().ready().await.unwrap();
     node
 }

@@ -20,7 +20,7 @@ fn config() -> NodeConfig {
 }
 
 async fn start(dir: &Path, config: NodeConfig) -> Node {
-    let node = Node::start(Arc::new(RealDisk), dir.join("groups/0"), config).await.unwrap();
+    let node = Node::start(Arc::new(RealDisk), dir.join("raft/0"), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     node
 }
@@ -47,7 +47,7 @@ async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
 }
 
 fn files(dir: &Path) -> usize {
-    RealDisk.list(&dir.join("groups/0")).unwrap().len()
+    RealDisk.list(&dir.join("raft/0")).unwrap().len()
 }
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn a_node_acknowledges_nothing_after_its_files_were_removed_or_replaced() 
         let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
         produce(&node, 0..5).await;
         let mut shell = std::process::Command::new("sh");
-        assert!(shell.args(["-ec", change]).current_dir(dir.path().join("groups/0")).status().unwrap().success());
+        assert!(shell.args(["-ec", change]).current_dir(dir.path().join("raft/0")).status().unwrap().success());
         node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
         let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
         assert!(reason.contains("another program has removed or replaced the file"), "{change}: {reason}");
@@ -282,12 +282,12 @@ async fn a_lone_voter_leads_soon_after_its_start() {
 #[tokio::test]
 async fn a_lost_vote_or_a_lost_log_is_refused_not_begun_anew() {
     let dir = tempfile::tempdir().unwrap();
-    let group = dir.path().join("groups/0");
+    let group = dir.path().join("raft/0");
     let node = start(dir.path(), config()).await;
     produce(&node, 0..3).await;
     node.shutdown().await;
 
-    let refused = |dir: &Path| Node::start(Arc::new(RealDisk), dir.join("groups/0"), config());
+    let refused = |dir: &Path| Node::start(Arc::new(RealDisk), dir.join("raft/0"), config());
     RealDisk.rename(&group.join("vote"), &group.join("elsewhere")).unwrap();
     let error = refused(dir.path()).await.err().expect("it has no vote").to_string();
     assert!(error.contains("vote"), "{error}");
@@ -304,7 +304,7 @@ async fn a_lost_vote_or_a_lost_log_is_refused_not_begun_anew() {
 #[tokio::test]
 async fn an_old_copy_of_the_vote_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || RealDisk.open(&dir.path().join("groups/0/vote"), OpenMode::ReadWrite).unwrap();
+    let open = || RealDisk.open(&dir.path().join("raft/0/vote"), OpenMode::ReadWrite).unwrap();
     let mut votes = Vec::new();
     for numbers in [0..3, 3..6] {
         let node = start(dir.path(), config()).await;
@@ -315,7 +315,7 @@ async fn an_old_copy_of_the_vote_is_refused() {
         votes.push(vote);
     }
     open().write_all_at(&votes[0], 0).unwrap();
-    let refused = Node::start(Arc::new(RealDisk), dir.path().join("groups/0"), config()).await;
+    let refused = Node::start(Arc::new(RealDisk), dir.path().join("raft/0"), config()).await;
     let error = refused.err().expect("the log has entries of a later term").to_string();
     assert!(error.contains("it is an old copy") && error.contains("delete its data directory"), "{error}");
     open().write_all_at(&votes[1], 0).unwrap();

@@ -114,7 +114,7 @@ async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
     let mut config = NodeConfig::new(1, 7, "127.0.0.1:8400");
     config.log.segment_bytes_max = segment_bytes_max;
     config.log.prewrite_bytes = 0;
-    let node = Node::start(Arc::new(disk.clone()), dir.join("groups/0"), config).await.unwrap();
+    let node = Node::start(Arc::new(disk.clone()), dir.join("raft/0"), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     node
 }
@@ -184,7 +184,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         response_timeout: wait_max,
         ..NodeConfig::new(1, 7, "127.0.0.1:8400")
     };
-    let node = Node::start(Arc::new(disk.clone()), dir.path().join("groups/0"), config).await.unwrap();
+    let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     let large = || vec![vec![0; 9_000].into()];
 

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The error of a [`super::Disk`]: `sync /data/groups/0/7.store: .. (os error 5)`.
+/// The error of a [`super::Disk`]: `sync /data/raft/0/7.store: .. (os error 5)`.
 #[derive(Debug, thiserror::Error)]
 #[error("{operation} {}: {cause}", path.display())]
 pub struct DiskError {

@@ -9,8 +9,6 @@
 //! The budget applies to the process, as the memory does. The simulation has no sockets, so it counts nothing.
 
 mod account;
-#[cfg(not(madsim))]
-mod response;
 mod budget;
 #[cfg(not(madsim))]
 mod counted;
@@ -21,13 +19,13 @@ mod head;
 mod request;
 mod reservation;
 #[cfg(not(madsim))]
+mod response;
+#[cfg(not(madsim))]
 pub mod socket;
 #[cfg(not(madsim))]
 mod transport;
 
 pub use account::{Account, Accounts, Charge, Rank, accounts};
-#[cfg(not(madsim))]
-pub use response::ResponseBody;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::Counted;
@@ -36,5 +34,7 @@ pub use head::count_head;
 #[cfg(not(madsim))]
 pub use request::Request;
 pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};
+#[cfg(not(madsim))]
+pub use response::ResponseBody;
 #[cfg(not(madsim))]
 pub use transport::{Transport, call_bytes};

@@ -4,7 +4,7 @@ use super::caller::{Caller, Guard};
 use super::multiplexer::Multiplexer;
 use super::undecodable::DecodeErrors;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
-use crate::memory::{self, ResponseBody, Budget, NoMemory, Rank, Transport, call_bytes, count_head};
+use crate::memory::{self, Budget, NoMemory, Rank, ResponseBody, Transport, call_bytes, count_head};
 use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;

@@ -180,7 +180,7 @@ fn a_rename_shows_the_old_file_or_the_new_one() {
 
 #[test]
 fn a_directory_is_durable_once_created_even_if_the_first_try_was_killed_anywhere() {
-    let deep = Path::new("/data/groups/0");
+    let deep = Path::new("/data/raft/0");
     for at in [CrashAt::Before, CrashAt::Inside, CrashAt::After] {
         let mut steps = 0;
         loop {

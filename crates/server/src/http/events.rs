@@ -10,7 +10,7 @@
 use super::failure::Failure;
 use super::query::{Query, number};
 use super::records::RecordOut;
-use crate::call::{CallStream, Call};
+use crate::call::{Call, CallStream};
 use crate::consume_stream::consume_stream;
 use crate::read::Reader;
 use crate::servers::shown_cluster_id;

@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
-use seedlog_runtime::memory::{self, ResponseBody, Counted, call_bytes};
+use seedlog_runtime::memory::{self, Counted, ResponseBody, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
 use std::future::{pending, poll_fn};

@@ -381,7 +381,7 @@ fn a_remote_path_is_no_directory_and_a_backup_is_no_data_directory() {
             seedlog(&["backup", "create", target, "--addr", &node.rpc]).current_dir(&scratch.0).output().unwrap();
         assert_eq!((output.status.code(), fs::read_dir(&scratch.0).unwrap().count()), (Some(2), 0), "{output:?}");
     }
-    let in_the_log = node.data_dir.join("missing/../groups/0").display().to_string();
+    let in_the_log = node.data_dir.join("missing/../raft/0").display().to_string();
     assert_eq!(run(&["backup", "create", &in_the_log, "--addr", &node.rpc], b"").status.code(), Some(2));
     let target = scratch.path("backup");
     backup(&target, &node.rpc);

@@ -116,7 +116,7 @@ fn a_scrub_on_a_single_node_reports_damage_that_cannot_be_repaired() {
     assert!(as_text(&node, &["node", "scrub"]).ends_with(" read, no damage\n"));
 
     // The newest segment file is preallocated and may be the largest.
-    let names = std::fs::read_dir(data.join("groups/0")).unwrap().map(|entry| entry.unwrap().path());
+    let names = std::fs::read_dir(data.join("raft/0")).unwrap().map(|entry| entry.unwrap().path());
     let mut stores: Vec<_> = names.filter(|path| path.extension().is_some_and(|it| it == "store")).collect();
     stores.sort();
     stores.pop();

@@ -22,7 +22,7 @@ fn scrub_doctor_and_status_name_a_damaged_small_file_of_a_running_node() {
         (!output.status.success()).then(|| text(&[output.stdout, output.stderr].concat()))
     };
     assert_eq!(said(&["node", "scrub"]), None);
-    for (file, is_removed) in [("groups/0/vote", true), ("groups/0/start", false), ("identity", true)] {
+    for (file, is_removed) in [("raft/0/vote", true), ("raft/0/start", false), ("identity", true)] {
         let path = node.data_dir.join(file);
         if is_removed { std::fs::remove_file(path) } else { std::fs::write(path, "damaged") }.unwrap();
         for command in [&["node", "scrub"][..], &["doctor"]] {
@@ -37,7 +37,7 @@ fn a_node_whose_index_is_truncated_says_why_it_stops_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::start(dir.path());
     must(&["produce", "--addr", &node.rpc], b"kept\n");
-    std::fs::write(dir.path().join("groups/0/00000000000000000000.index"), "").unwrap();
+    std::fs::write(dir.path().join("raft/0/00000000000000000000.index"), "").unwrap();
     run(&["consume", "--addr", &node.rpc], b"");
     assert_eq!(node.wait(), Some(1));
     assert!(node.stderr().contains("has truncated an .index file"), "{}", node.stderr());

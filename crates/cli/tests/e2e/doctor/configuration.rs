@@ -56,7 +56,7 @@ fn a_directory_that_a_start_refuses_is_a_finding() {
     let is_unusable =
         |name: &str| doctor(&["--bootstrap", "--data-dir", &at(name)]).contains(&found("", "DIRECTORY_UNUSABLE"));
     assert!(is_unusable("backup"));
-    for missing in ["data/identity", "data/groups", "data/groups/0/vote"] {
+    for missing in ["data/identity", "data/raft", "data/raft/0/vote"] {
         assert!(!is_unusable("data"));
         std::fs::rename(at(missing), at("aside")).unwrap();
         assert!(is_unusable("data"), "without {missing}");

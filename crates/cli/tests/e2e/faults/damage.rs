@@ -75,7 +75,7 @@ fn is_repaired(cluster: &Cluster, number: usize) {
 /// Kills the node, damages its files and starts it again. The node must repair its log from its peers. Returns the
 /// number of repaired entries.
 fn repairs(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) -> f64 {
-    let dir = trial.cluster.group_dir(number);
+    let dir = trial.cluster.raft_dir(number);
     eventually("some segments are closed", || closed(&dir));
     let served_before = served(&trial.cluster, number);
     trial.cluster.kill(number);
@@ -100,7 +100,7 @@ fn repairs(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) -> f
 
 /// Like `repairs`, but at first the node reaches no peer. Its metrics must show that it repairs its log.
 fn waits_to_repair(trial: &mut Trial, number: usize, what: &str) {
-    let dir = trial.cluster.group_dir(number);
+    let dir = trial.cluster.raft_dir(number);
     eventually("some segments are closed", || closed(&dir));
     trial.cluster.kill(number);
     for store in &closed(&dir).unwrap() {
@@ -132,7 +132,7 @@ fn lose_the_header(store: &Path) {
 /// Like `repairs`, but the tail of the log is lost, so the node does not know where its log ended. It may vote only
 /// when it has all entries that it may have acknowledged. Until it reaches a peer, its metrics must show the lost tail.
 fn repairs_the_tail(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) {
-    let dir = trial.cluster.group_dir(number);
+    let dir = trial.cluster.raft_dir(number);
     eventually("some segments are closed", || closed(&dir));
     trial.cluster.kill(number);
     let killed = Instant::now();
@@ -150,7 +150,7 @@ fn repairs_the_tail(trial: &mut Trial, number: usize, damage: fn(&Path), what: &
 
 /// Damages files of a running node. A scrub must find the damage and repair it.
 fn repairs_while_running(trial: &mut Trial, number: usize, damage: fn(&Path), what: &str) {
-    let dir = trial.cluster.group_dir(number);
+    let dir = trial.cluster.raft_dir(number);
     let stores = eventually("some segments are closed", || closed(&dir));
     let before = trial.cluster.metrics(number);
     let served_before = served(&trial.cluster, number);
@@ -181,7 +181,7 @@ fn repairs_while_running(trial: &mut Trial, number: usize, damage: fn(&Path), wh
 
 /// Like `repairs_while_running`, but at first the node reaches no peer. Its metrics must show the damage and its age.
 fn waits_to_repair_while_running(trial: &mut Trial, number: usize, what: &str) {
-    let dir = trial.cluster.group_dir(number);
+    let dir = trial.cluster.raft_dir(number);
     let stores = eventually("some segments are closed", || closed(&dir));
     trial.cluster.cut_off(number, Cut::Both);
     for store in &stores {

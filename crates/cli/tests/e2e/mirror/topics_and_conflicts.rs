@@ -4,7 +4,7 @@ use crate::fixtures::mirror::{Mirror, produce, within};
 use crate::fixtures::node::{Node, SOON, must, run, seedlog, text};
 use crate::fixtures::process::{Process, signal};
 use crate::fixtures::wait;
-use seedlog_client::mirror::{MirrorError, MirrorOptions, MirrorEvent};
+use seedlog_client::mirror::{MirrorError, MirrorEvent, MirrorOptions};
 use seedlog_client::{Cluster, ClusterOptions};
 use serde_json::{Value, json};
 use std::time::Duration;

@@ -37,7 +37,7 @@ fn sigterm_ends_a_node_with_0_although_a_client_follows_the_log() {
 #[test]
 fn a_temporary_directory_is_removed_at_exit() {
     let mut node = Node::start_with(&[]);
-    assert!(node.data_dir.join("groups").is_dir());
+    assert!(node.data_dir.join("raft").is_dir());
     // A closed terminal sends this signal.
     signal("-HUP", &node.pid().to_string());
     assert_eq!(node.wait(), Some(0));
@@ -135,7 +135,7 @@ fn verify_finds_a_flipped_byte_and_the_node_refuses_to_start_on_it() {
     );
     assert!(!copy.join("lock").exists(), "nothing was changed");
 
-    let store = data.join("groups/0/00000000000000000000.store");
+    let store = data.join("raft/0/00000000000000000000.store");
     let mut bytes = std::fs::read(&store).unwrap();
     let in_a_record = bytes.windows(10).position(|window| window == b"record 10 ").unwrap();
     bytes[in_a_record] ^= 1;

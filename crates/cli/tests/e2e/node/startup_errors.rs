@@ -91,13 +91,13 @@ fn a_directory_of_another_format_is_refused() {
 #[test]
 fn files_of_another_node_are_not_taken_for_this_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let cases = ["identity", "groups/0/vote", "groups/0/00000000000000000000.store"];
+    let cases = ["identity", "raft/0/vote", "raft/0/00000000000000000000.store"];
     for (number, file) in cases.into_iter().enumerate() {
         let data = stopped(dir.path(), &format!("own-{number}"));
         let other = stopped(dir.path(), &format!("other-{number}"));
         std::fs::copy(other.join(file), data.join(file)).unwrap();
         // The node first compares the changed identity with the vote.
-        let named = data.join(if file == "identity" { "groups/0/vote" } else { file });
+        let named = data.join(if file == "identity" { "raft/0/vote" } else { file });
         let wanted = format!("{} belongs to node ", named.display());
         refused(&data, &[], &[&wanted, ", but this directory belongs to node ", "restore the file of this node"]);
     }
@@ -122,7 +122,7 @@ fn files_of_another_node_are_not_taken_for_this_ones() {
 fn a_flipped_bit_in_a_state_file_does_not_stop_a_single_node() {
     let dir = tempfile::tempdir().unwrap();
     let data = stopped(dir.path(), "data");
-    let state = data.join("groups/0/00000000000000000000.state");
+    let state = data.join("raft/0/00000000000000000000.state");
     let sound = std::fs::read(&state).unwrap();
     for position in [0, 9, 13, sound.len() - 1] {
         let mut damaged = sound.clone();

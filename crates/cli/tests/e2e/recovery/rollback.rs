@@ -176,7 +176,7 @@ async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
 #[test]
 fn a_log_that_was_cut_after_a_kill_is_damaged() {
     let dir = tempfile::tempdir().unwrap();
-    let store = dir.path().join("groups/0/00000000000000000000.store");
+    let store = dir.path().join("raft/0/00000000000000000000.store");
     let node = Node::start(dir.path());
     must(&["produce", "--addr", &node.rpc], b"acknowledged\n");
     node.kill();

@@ -21,7 +21,7 @@ use std::path::Path;
 /// Keeps few entries in memory and in a segment, so that the tests read from the disk and purge.
 fn open(disk: &SimDisk) -> (LogStore, StateMachine) {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    let dir = Path::new("/groups/0");
+    let dir = Path::new("/raft/0");
     let config = seedlog_log::Config { segment_bytes_max: 600, prewrite_bytes: 0, ..seedlog_log::Config::default() };
     let opened = seedlog_log::open(shared.clone(), dir, config).unwrap();
     let recovered = opened.recovered;

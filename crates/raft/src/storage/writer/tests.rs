@@ -10,7 +10,7 @@ use seedlog_runtime::disk::{Disk, SimDisk};
 use std::path::Path;
 use std::sync::Mutex;
 
-const DIR: &str = "/groups/0";
+const DIR: &str = "/raft/0";
 
 struct World {
     disk: SimDisk,
@@ -181,7 +181,7 @@ async fn a_failed_write_names_the_file_too() {
     let world = World::new();
     world.disk.inject(Fault { kind: FaultKind::WriteError, path_suffix: Some("vote.tmp".into()), skip: 0, times: 1 });
     let error = world.vote().await.unwrap_err().to_string();
-    assert!(error.contains("/groups/0/vote"), "{error}");
+    assert!(error.contains("/raft/0/vote"), "{error}");
     assert!(world.append(0..1, 10).await.is_err());
     assert_eq!(world.reader.next_index(), 0);
 }
