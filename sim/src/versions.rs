@@ -1,8 +1,7 @@
 //! Nodes of two versions in one cluster.
 //!
 //! - The last release and the current version: fields and methods that the last release does not have never reach such
-//! a
-//!   node and never come from it.
+//!   a node and never come from it.
 //! - The current version and the next one: see `levels.rs`.
 
 use crate::event::Subject;

@@ -161,7 +161,7 @@ impl Registered {
     fn raise_epoch(&mut self, world: &World, place: Place) {
         world.fired("epoch_raised");
         let next = &mut self.next[place.partition as usize];
-        next.epoch = next.epoch + 1;
+        next.epoch += 1;
         next.sequence = 0;
         for open in self.open.iter_mut().filter(|open| open.call.place == place) {
             open.position = *next;

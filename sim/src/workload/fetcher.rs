@@ -183,7 +183,7 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
     }
 }
 
-/// Records the records that a client read, and returns their append times.
+/// Adds the records that a client read to the history, and returns their append times.
 pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record>) -> Vec<i64> {
     let at_ns = now_ns();
     if let Some((first, last)) = records.first().zip(records.last()) {
@@ -191,7 +191,7 @@ pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record
         world.lock().trace.event(at_ns, format!("client {client} reads offsets {offsets:?} of {place}"));
     }
 
-    for record in records {
+    for record in &records {
         check_record(world, client, place, record);
     }
 

@@ -32,7 +32,7 @@ pub async fn produce(mut maker: Maker) {
     while !maker.is_over() {
         maker.back_off().await;
         let Some(start) = start(&mut maker, &mut session, last).await else { continue };
-        life = life + 1;
+        life += 1;
         last = Some(start);
         let open = (0..maker.partitions()).map(|_| Vec::new()).collect();
         let mut epoch = Epoch { life, next: vec![start; maker.partitions() as usize], open, made: 0 };
