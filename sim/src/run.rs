@@ -318,7 +318,7 @@ impl Site {
             clients.raise_the_level(plan, world).await;
         };
         if clock::timeout(CONVERGE, stop).await.is_err() {
-            return world.complain("liveness", "after heal the clients did not get their last answers in time");
+            return world.complain("liveness", "after heal the clients did not get their last responses in time");
         }
 
         let left = CONVERGE.saturating_sub(began.elapsed());

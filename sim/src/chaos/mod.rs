@@ -35,7 +35,7 @@ struct Options {
     /// Plans, such as sim/chaos/power.toml
     #[arg(long = "plan", value_name = "FILE")]
     plans: Vec<PathBuf>,
-    /// Also the plans of these seeds, such as 0..10
+    /// Also run the plans of these seeds, such as 0..10
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..0")]
     seeds: Range<u64>,
     /// The seedlog program
@@ -76,7 +76,7 @@ pub fn main() -> ExitCode {
     }
     plans.extend(options.seeds.map(|seed| (format!("seed {seed}"), plan(seed, Some(node::NODES), false))));
     if plans.is_empty() {
-        eprintln!("ci/chaos: nothing to run: give --plan FILE or --seeds A..B");
+        eprintln!("ci/chaos: nothing to run: specify --plan FILE or --seeds A..B");
         return ExitCode::from(2);
     }
 

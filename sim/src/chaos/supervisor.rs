@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 
 /// A node that was asked to stop must end within this time, if no fault keeps it from that.
 const STOP_MAX: Duration = Duration::from_secs(20);
-/// How long the supervisor waits before it starts a node again that has ended by itself.
+/// How long the supervisor waits before it starts a node again that has exited unexpectedly.
 const RESTART_DELAY_MS: u64 = 300;
 const POLL_EVERY: Duration = Duration::from_millis(20);
 const ANSWER_MAX: Duration = Duration::from_millis(300);
@@ -200,7 +200,7 @@ impl Supervisor {
         }
     }
 
-    /// Judges a process that has ended by itself, and starts it again.
+    /// Judges a process that has exited unexpectedly, and starts it again.
     fn supervise(&mut self, number: u32) {
         let asked = self.stopping.get(&number).copied();
         let ended = self.node(number).ended();
@@ -209,8 +209,8 @@ impl Supervisor {
             (Some(status), Some(_)) if status.success() || status.signal() == Some(libc::SIGTERM) => None,
             // Its disk failed, before it was asked to stop or meanwhile.
             (Some(status), _) if status.code() == Some(1) && self.failed_syncs.contains(&number) => None,
-            (Some(status), Some(_)) => Some(format!("node {number} was asked to stop and ended with {status}")),
-            (Some(status), None) => Some(format!("node {number} ended by itself with {status}")),
+            (Some(status), Some(_)) => Some(format!("node {number} was asked to stop and exited with {status}")),
+            (Some(status), None) => Some(format!("node {number} exited unexpectedly with {status}")),
             (None, Some(asked)) if asked.max(self.last_step).elapsed() > STOP_MAX => {
                 self.node(number).kill();
                 Some(format!("node {number} still runs {STOP_MAX:?} after it was asked to stop"))

@@ -183,7 +183,7 @@ impl Raft {
         let before = self.nodes.get(&name).and_then(|seen| seen.committed);
         if node.committed < before {
             return Err(format!(
-                "what node {name:x} says is committed went back from {before:?} to {:?}",
+                "the last committed entry of node {name:x} went back from {before:?} to {:?}",
                 node.committed
             ));
         }

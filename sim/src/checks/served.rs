@@ -55,7 +55,7 @@ impl Served {
         let is_late = |began_ns: u64| began_ns.max(reached) + ANSWERED_MAX_NS <= now_ns;
         match self.waiting.iter().find(|(_, began_ns)| is_late(**began_ns)) {
             Some((client, began_ns)) => Err(format!(
-                "client {client} has waited for {} ms for an answer, although a majority in term {term} works and all clients have reached it for {} ms",
+                "client {client} has waited for {} ms for a response, although a majority in term {term} works and all clients have reached it for {} ms",
                 (now_ns - began_ns) / 1_000_000,
                 (now_ns - reached) / 1_000_000,
             )),

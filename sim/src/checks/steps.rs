@@ -69,7 +69,7 @@ impl Life {
         let is_beyond_sync = !self.has_gap && durable.is_some_and(|id| !is_synced(id));
         if is_beyond_log || is_beyond_sync {
             return Err(format!(
-                "node {node_id:x} takes {durable_end} entries for durable; it has {last:?}, and has synced {synced:?}"
+                "node {node_id:x} considers {durable_end} entries durable; it has {last:?}, and has synced {synced:?}"
             ));
         }
         Ok(())

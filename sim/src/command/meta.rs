@@ -15,7 +15,7 @@ pub struct MetaArgs {
     /// Add the process id to each trace; the check must then fail
     #[arg(long)]
     canary: bool,
-    /// Leave out the run in an unoptimised build, which takes minutes to compile
+    /// Skip the run in an unoptimised build, which takes minutes to compile
     #[arg(long)]
     one_build: bool,
     #[command(flatten)]

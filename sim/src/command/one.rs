@@ -26,7 +26,7 @@ pub struct RunArgs {
     /// Print each event to stderr as it happens
     #[arg(long)]
     events: bool,
-    /// Write the run as an HTML page: nodes down, time across
+    /// Write the run as an HTML timeline with one row per node
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Write the run as a trace for ui.perfetto.dev
@@ -52,7 +52,7 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
     let (plan, again) = match (&args.plan, args.seed) {
         (Some(file), _) => (read_plan(file)?, format!("cargo sim run --plan {}", file.display())),
         (None, Some(seed)) => (args.size.plan(seed), args.size.again(seed)),
-        (None, None) => return Err("give --seed or --plan".to_owned()),
+        (None, None) => return Err("specify --seed or --plan".to_owned()),
     };
     watchdog::watch();
     let started = Instant::now();

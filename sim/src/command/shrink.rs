@@ -22,7 +22,7 @@ pub struct ShrinkArgs {
     /// Where to write the smallest plan [default: shrunk-SEED.toml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Processes at a time [default: one per core]
+    /// Number of parallel processes [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
     /// Stop after this many runs
@@ -34,7 +34,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     let before = match (&args.plan, args.seed) {
         (Some(file), _) => read_plan(file)?,
         (None, Some(seed)) => args.size.plan(seed),
-        (None, None) => return Err("give --seed or --plan".to_owned()),
+        (None, None) => return Err("specify --seed or --plan".to_owned()),
     };
     let program = this_program().map_err(|error| error.to_string())?;
     let out = args.out.clone().unwrap_or_else(|| format!("shrunk-{}.toml", before.seed).into());

@@ -18,12 +18,12 @@ pub struct SweepArgs {
     /// Run one part of the seeds, such as 0/20, the first of 20 parts. Each machine of a cluster can run one
     #[arg(long, value_name = "PART/PARTS")]
     part: Option<Part>,
-    /// Add the sums of this part to this directory, and write the summary of all its parts to summary.txt
+    /// Add the totals of this part to this directory, and write the summary of all its parts to summary.txt
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
     #[command(flatten)]
     size: Size,
-    /// Processes at a time [default: one per core]
+    /// Number of parallel processes [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
     /// Stop after the first failed seed

@@ -208,7 +208,7 @@ async fn settle(maker: &Maker, sent: &[Open], answers: &mut ProduceResults) -> (
         if produced.repeated {
             world.fired("repeated");
             if !maybe {
-                complain("it was sent once, and its answer says that it was repeated");
+                complain("it was sent once, and its response says that it was repeated");
             }
             repeated[call.place.partition as usize] += 1;
             if repeated[call.place.partition as usize] == WINDOW_MAX {

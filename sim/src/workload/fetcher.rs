@@ -172,7 +172,7 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
                 // The node's clock may be fast by up to a quarter.
                 if (now_ns() - called_ns) * 10 < asked_ns * 7 {
                     let what = format!(
-                        "client {number} asked to wait {asked_ns} ns for a record, and got its answer too early"
+                        "client {number} asked to wait {asked_ns} ns for a record, and got its response too early"
                     );
                     world.complain("liveness", what);
                 }

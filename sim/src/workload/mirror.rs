@@ -254,7 +254,10 @@ impl Here {
         if has_stopped && read_all(&copy, world).await == before {
             world.fired("mirror_refused_a_restored_source");
         } else {
-            world.complain("mirror", format!("a mirror went on behind a restored source, and ended with {ended:?}"));
+            world.complain(
+                "mirror",
+                format!("a mirror continued after its source was restored, and ended with {ended:?}"),
+            );
         }
     }
 }

@@ -152,7 +152,7 @@ fn explain(operations: &[Operation<Log>]) -> String {
     let last: Vec<String> = last.collect();
     let at_s = now as f64 / 1e9;
     format!(
-        "the answers to the {} calls up to {at_s:.6} s fit no order; the last answer was for {}",
+        "the responses to the {} calls up to {at_s:.6} s fit no order; the last response was for {}",
         known.len(),
         last.join("; ")
     )

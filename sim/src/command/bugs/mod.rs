@@ -24,7 +24,7 @@ pub struct BugsArgs {
     /// Ranges of seeds to sweep; the median counts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
     ranges: u64,
-    /// Processes at a time [default: one per core]
+    /// Number of parallel processes [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
     /// Also shrink the first failing seed; more than five remaining faults count as a failure

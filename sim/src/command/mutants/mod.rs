@@ -33,7 +33,7 @@ pub struct MutantsArgs {
     /// Sweep the surviving holes again, after a change of the simulation
     #[arg(long)]
     holes: bool,
-    /// Processes at a time [default: one per core]
+    /// Number of parallel processes [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
 }
